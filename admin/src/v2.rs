@@ -38,7 +38,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("user-invites", "create the user with: hsraft users create"),
 ];
 
-const NO_LOG_STREAMS: &str = "it streams no logs; read the audit log with: hsraft audit tail --follow";
+const NO_LOG_STREAMS: &str = "it streams no logs; read the audit log with: hsraft cluster audit tail --follow";
 
 /// Every path below `/api/v2`.
 pub(crate) fn router(api: &Api) -> Router<Api> {

@@ -148,6 +148,11 @@ impl Client {
         self.call(Method::PUT, path, Some(to_value(body)?)).await
     }
 
+    /// `PATCH` with a body.
+    pub async fn patch<T: DeserializeOwned>(&self, path: &str, body: impl Serialize) -> Result<T, Problem> {
+        self.call(Method::PATCH, path, Some(to_value(body)?)).await
+    }
+
     /// `DELETE`.
     pub async fn delete<T: DeserializeOwned>(&self, path: &str) -> Result<T, Problem> {
         self.call(Method::DELETE, path, None).await
@@ -451,7 +456,7 @@ fn tls(trust: &Trust) -> Result<rustls::ClientConfig, Problem> {
         .with_safe_default_protocol_versions()
         .map_err(|error| Problem::of(&codes::TLS_SETUP, format!("cannot set up TLS: {error}")))?;
     if *trust == Trust::AnyCertificate {
-        let verifier = Arc::new(insecure::AcceptAnyCertificate(provider));
+        let verifier = Arc::new(AcceptAnyCertificate(provider));
         return Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth());
     }
     Ok(builder.with_root_certificates(roots(trust)?).with_no_client_auth())
@@ -478,6 +483,8 @@ fn roots(trust: &Trust) -> Result<rustls::RootCertStore, Problem> {
         false => Ok(roots),
     }
 }
+
+pub use insecure::AcceptAnyCertificate;
 
 mod insecure {
     //! `--insecure`: no verification of certificates.

@@ -130,7 +130,7 @@ mod tests {
             let says_next = page.contains(code.next) || code.next.starts_with("the message");
             assert!(says_next && page.len() > "no [HSR-nnnn]".len(), "{page}");
         }
-        let whole = "the key is used; make a new one with: hsraft token create";
+        let whole = "the key is used; make a new one with: hsraft member token create";
         assert_eq!(Problem::of(&codes::TOKEN_USED, whole).page(), format!("{whole} [HSR-1103]"));
     }
 }

@@ -85,7 +85,7 @@ impl RelayToken {
             _ => Err(Problem::of(
                 &codes::START_TOKEN,
                 format!(
-                    "this is not a complete relay token ({RELAY_TOKEN}…); create one on a member: hsraft relays create NAME"
+                    "this is not a complete relay token ({RELAY_TOKEN}…); create one on a member: hsraft cluster relays create NAME"
                 ),
             )),
         }

@@ -30,6 +30,11 @@ pub struct SettingValue {
     pub changed_at: Option<Timestamp>,
     /// Whether the files of the member that answers have another value.
     pub file_differs: bool,
+    /// Whether the value is never shown.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub secret: bool,
+    /// Settings of one group are often valid only together.
+    pub group: String,
 }
 
 /// The change of a setting, or of one name in it, as in `dns.extra_records[wiki]`.

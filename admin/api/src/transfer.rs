@@ -73,4 +73,4 @@ pub struct SavedBackup {
 }
 
 pub const NO_RECOVERY_KEY: &str = "the cluster has no recovery key, so this backup can be restored only with a member's \
-                                   sealing.key file; run hsraft recovery-key create, then save the backup again";
+                                   sealing.key file; run hsraft key recovery create, then save the backup again";

@@ -28,7 +28,7 @@ const EVERY: Duration = Duration::from_secs(1);
 pub enum AuditCommand {
     /// Show the latest changes
     #[command(
-        after_help = "Example:\n  hsraft audit tail --lines 50 --object node\n  hsraft audit tail --by 'api key' --follow"
+        after_help = "Example:\n  hsraft cluster audit tail --lines 50 --object node\n  hsraft cluster audit tail --by 'api key' --follow"
     )]
     Tail {
         /// Number of changes to show
@@ -47,14 +47,14 @@ pub enum AuditCommand {
         follow: bool,
     },
     /// Print all entries as JSON, one per line; later exports can be appended to earlier ones
-    #[command(after_help = "Example:\n  hsraft audit export --after 8120 >> audit.jsonl")]
+    #[command(after_help = "Example:\n  hsraft cluster audit export --after 8120 >> audit.jsonl")]
     Export {
         /// Export only entries after this number
         #[arg(long, default_value_t = 0)]
         after: u64,
     },
     /// Verify the hash chain of the cluster's audit log, or of an exported file
-    #[command(after_help = "Example:\n  hsraft audit verify\n  hsraft audit verify audit.jsonl")]
+    #[command(after_help = "Example:\n  hsraft cluster audit verify\n  hsraft cluster audit verify audit.jsonl")]
     Verify {
         /// Exported file to verify [default: the cluster's audit log]
         file: Option<PathBuf>,

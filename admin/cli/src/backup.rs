@@ -1,7 +1,7 @@
-//! `snapshot`, `recover`, `recovery-key`: backups and recovery.
+//! `backup`, `cluster recover`, `key recovery`: backups and recovery.
 //!
-//! Only `snapshot save`, `snapshot agent`, `recover skip-entry` and `recovery-key` call a member. Everything else works on files and buckets,
-//! on a machine where no member runs.
+//! Only `backup save`, `backup status`, `recover skip-entry` and `key recovery` call a member. Everything else works on
+//! files and buckets, on a machine where no member runs.
 
 mod agent;
 
@@ -17,10 +17,10 @@ use super::context::CommandContext;
 
 /// What can be done with backups.
 #[derive(Debug, Subcommand)]
-pub enum SnapshotCommand {
+pub enum BackupCommand {
     /// Write a full backup of the cluster now
     #[command(
-        after_help = "Examples:\n  hsraft snapshot save before-the-change.hsfull\n  hsraft snapshot save s3://backups/hsraft/by-hand"
+        after_help = "Examples:\n  hsraft backup save before-the-change.hsfull\n  hsraft backup save s3://backups/hsraft/by-hand"
     )]
     Save {
         /// Destination: a file, or s3://bucket/prefix (credentials from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
@@ -30,14 +30,14 @@ pub enum SnapshotCommand {
     /// List the backups in a directory (cluster.backup_dir) or bucket (cluster.backup_url)
     #[command(
         alias = "ls",
-        after_help = "Examples:\n  hsraft snapshot list /backup/hsraft\n  hsraft snapshot list s3://backups/hsraft"
+        after_help = "Examples:\n  hsraft backup list /backup/hsraft\n  hsraft backup list s3://backups/hsraft"
     )]
     List {
         /// Backup location: a directory, or s3://bucket/prefix [default: the configured location]
         target: Option<String>,
     },
     /// Show what a full backup contains
-    #[command(after_help = "Example:\n  hsraft snapshot inspect before-the-change.hsfull")]
+    #[command(after_help = "Example:\n  hsraft backup inspect before-the-change.hsfull")]
     Inspect {
         /// Full backup file
         file: PathBuf,
@@ -46,7 +46,7 @@ pub enum SnapshotCommand {
         names: bool,
     },
     /// Verify backups by reading every file and replaying the log; exits with code 41 if a backup is damaged
-    #[command(after_help = "Example:\n  hsraft snapshot verify /backup/hsraft --restore-dry-run")]
+    #[command(after_help = "Example:\n  hsraft backup verify /backup/hsraft --restore-dry-run")]
     Verify {
         /// Backup file, backup directory, or s3://bucket/prefix [default: the configured location]
         target: Option<String>,
@@ -57,7 +57,7 @@ pub enum SnapshotCommand {
         key: KeyArgs,
     },
     /// Delete backups that are outside the retention policy
-    #[command(after_help = "Example:\n  hsraft snapshot prune /backup/hsraft --keep 24h,7d,4w")]
+    #[command(after_help = "Example:\n  hsraft backup prune /backup/hsraft --keep 24h,7d,4w")]
     Prune {
         /// Backup location: a directory, or s3://bucket/prefix
         target: String,
@@ -67,7 +67,7 @@ pub enum SnapshotCommand {
     },
     /// Restore a backup into an unused data directory as a new one-member cluster; start it with hsraft serve
     #[command(
-        after_help = "Example:\n  hsraft snapshot restore /backup/hsraft --data-dir /var/lib/hsraft --name hs1 \\\n    --recovery-key-file key.txt --at 2026-09-01T10:00:00Z"
+        after_help = "Example:\n  hsraft backup restore /backup/hsraft --data-dir /var/lib/hsraft --name hs1 \\\n    --recovery-key-file key.txt --at 2026-09-01T10:00:00Z"
     )]
     Restore {
         /// Backup file, backup directory, or s3://bucket/prefix [default: the configured location]
@@ -97,9 +97,18 @@ pub enum SnapshotCommand {
         #[command(flatten)]
         key: KeyArgs,
     },
+    #[command(flatten)]
+    Automatic(BackupAgentCommand),
     /// Inspect automatic backups
-    #[command(subcommand)]
+    #[command(subcommand, hide = true)]
     Agent(BackupAgentCommand),
+}
+
+impl BackupCommand {
+    /// Whether it asks a member about the automatic backups.
+    pub fn is_status(&self) -> bool {
+        matches!(self, BackupCommand::Automatic(_) | BackupCommand::Agent(_))
+    }
 }
 
 /// A value of `--keep-revocations`.
@@ -123,7 +132,7 @@ pub enum RevocationKind {
 pub enum BackupAgentCommand {
     /// Show the location and age of automatic backups; exits with code 1 if a restore would lose more than a minute of
     /// writes
-    #[command(after_help = "Example:\n  hsraft snapshot agent status")]
+    #[command(after_help = "Example:\n  hsraft backup status")]
     Status,
 }
 
@@ -166,7 +175,7 @@ pub struct RecoverArgs {
 pub enum RecoverCommand {
     /// Compare the surviving data directories and recommend one to recover from; changes nothing
     #[command(
-        after_help = "Example:\n  hsraft recover plan --survivor /var/lib/hsraft --survivor /mnt/hs3/hsraft --backup /backup/hsraft"
+        after_help = "Example:\n  hsraft cluster recover plan --survivor /var/lib/hsraft --survivor /mnt/hs3/hsraft --backup /backup/hsraft"
     )]
     Plan {
         /// Data directory of a surviving member; can be repeated
@@ -180,7 +189,7 @@ pub enum RecoverCommand {
         before: Option<u64>,
     },
     /// Continue without a log entry that ends the members; needs a majority of them running, and no backup
-    #[command(after_help = "Example:\n  hsraft recover skip-entry 4711")]
+    #[command(after_help = "Example:\n  hsraft cluster recover skip-entry 4711")]
     SkipEntry {
         /// Index of the entry, as shown by `status`
         index: u64,
@@ -205,10 +214,10 @@ pub async fn skip_entry(index: u64, ctx: &CommandContext) -> Result<(), Problem>
 pub enum RecoveryKeyCommand {
     /// Create the recovery key, which decrypts backups; it is shown only once and replaces the previous key for new
     /// backups
-    #[command(alias = "rotate", after_help = "Example:\n  hsraft recovery-key create")]
+    #[command(alias = "rotate", after_help = "Example:\n  hsraft key recovery create")]
     Create,
     /// Confirm that you have saved the current recovery key
-    #[command(after_help = "Example:\n  hsraft recovery-key confirm hsrk1-…")]
+    #[command(after_help = "Example:\n  hsraft key recovery confirm hsrk1-…")]
     Confirm {
         /// Recovery key (hsrk1-…)
         key: String,
@@ -256,7 +265,7 @@ pub async fn recovery_key(word: RecoveryKeyCommand, ctx: &CommandContext) -> Res
                 "Store this key in a safe place, separate from the members. You need it to restore a backup if all \
                  members are lost.",
             );
-            ctx.output.hint("Then run: hsraft recovery-key confirm hsrk1-…");
+            ctx.output.hint("Then run: hsraft key recovery confirm hsrk1-…");
             Ok(())
         }
         RecoveryKeyCommand::Confirm { key } => {
@@ -269,7 +278,7 @@ pub async fn recovery_key(word: RecoveryKeyCommand, ctx: &CommandContext) -> Res
 /// What opens the secrets in a backup.
 #[derive(Args, Debug)]
 pub struct KeyArgs {
-    /// File with the recovery key that `hsraft recovery-key create` printed
+    /// File with the recovery key that `hsraft key recovery create` printed
     #[arg(long, value_name = "FILE")]
     pub recovery_key_file: Option<PathBuf>,
     /// The `sealing.key` file from a member's data directory, as an alternative to the recovery key

@@ -26,16 +26,16 @@ use super::{
 #[derive(Debug, Subcommand)]
 pub enum CertCommand {
     /// Show the member, CA and server certificates and when they expire
-    #[command(alias = "list", after_help = "Example:\n  hsraft cert status -o json | jq '.members[].daysLeft'")]
+    #[command(alias = "list", after_help = "Example:\n  hsraft cluster cert status -o json | jq '.members[].daysLeft'")]
     Status,
     /// Renew a member's certificate now; members renew automatically after two-thirds of the lifetime
-    #[command(after_help = "Example:\n  hsraft cert renew hs2")]
+    #[command(after_help = "Example:\n  hsraft cluster cert renew hs2")]
     Renew {
         /// Name or id of the member [default: the member that responds]
         member: Option<String>,
     },
     /// Set the certificate that all members serve to clients
-    #[command(after_help = "Example:\n  hsraft cert set --cert fullchain.pem --key privkey.pem")]
+    #[command(after_help = "Example:\n  hsraft cluster cert set --cert fullchain.pem --key privkey.pem")]
     Set {
         /// Certificate chain file (PEM)
         #[arg(long, value_name = "FILE")]
@@ -45,7 +45,7 @@ pub enum CertCommand {
         key: PathBuf,
     },
     /// Rotate the cluster CA without downtime; run the command again to keep waiting
-    #[command(after_help = "Example:\n  hsraft cert rotate-ca --wait 5m")]
+    #[command(after_help = "Example:\n  hsraft cluster cert rotate-ca --wait 5m")]
     RotateCa(RotateArgs),
 }
 
@@ -134,7 +134,7 @@ pub async fn key(word: DataKeyCommand, ctx: &CommandContext) -> Result<(), Probl
                 ctx.client.post("/api/v1/cluster/secrets/sealing-key", json!({})).await?;
             ctx.output.text(&done.recovery_key)?;
             ctx.output.notice(&format!(
-                "This is the new recovery key. Store it in a safe place, then run: hsraft recovery-key confirm \
+                "This is the new recovery key. Store it in a safe place, then run: hsraft key recovery confirm \
                  hsrk1-…\n{} secrets are encrypted with data key {} and a new sealing key, which every member has. \
                  The old sealing.key and the old recovery key decrypt only earlier backups. Wherever you keep a copy \
                  of an old key, store the new key as well.",
@@ -177,7 +177,7 @@ async fn rotate(args: RotateArgs, ctx: &CommandContext) -> Result<(), Problem> {
             let text = format!(
                 "the rotation is not finished: the new CA signs certificates, but the old CA stays trusted until these \
                  members have a new certificate: {names}; start the members that are down or remove them with hsraft \
-                 member remove, then run hsraft cert rotate-ca again"
+                 member remove, then run hsraft cluster cert rotate-ca again"
             );
             return Err(Problem::of(&codes::ROTATION_UNDER_WAY, text));
         }
@@ -246,7 +246,7 @@ fn page(status: &CertificateStatus) -> String {
             table.row([
                 row.name.clone(),
                 row.state.clone(),
-                if row.challenge.is_empty() { "hsraft cert set".into() } else { row.challenge.clone() },
+                if row.challenge.is_empty() { "hsraft cluster cert set".into() } else { row.challenge.clone() },
                 moment(row.renew_at).unwrap_or_else(|| "-".into()),
                 row.wanted_by.join(" "),
                 row.failures.to_string(),

@@ -9,10 +9,10 @@ use super::{context::CommandContext, table::Table};
 #[derive(Debug, Subcommand)]
 pub enum ClockCommand {
     /// Compare cluster time with the members' clocks, and list what a reset would make valid again
-    #[command(after_help = "Example:\n  hsraft clock status")]
+    #[command(after_help = "Example:\n  hsraft cluster clock status")]
     Status,
     /// Set cluster time back to the members' clocks, after listing what becomes valid again
-    #[command(after_help = "Example:\n  hsraft clock reset")]
+    #[command(after_help = "Example:\n  hsraft cluster clock reset")]
     Reset,
 }
 

@@ -1,4 +1,4 @@
-//! `members`, `member`, `status`, `token`, `transfer-leader`: the members of the cluster.
+//! `member` and `status`: the members of the cluster.
 
 use std::{io::IsTerminal, time::Duration};
 
@@ -34,7 +34,7 @@ pub struct MembersArgs {
 
 /// What can be done with one member.
 #[derive(Debug, Subcommand)]
-pub enum MemberCommand {
+pub enum MembershipCommand {
     /// Remove a member from the cluster permanently
     #[command(aliases = ["rm", "delete"], after_help = "Example:\n  hsraft member remove hs3")]
     Remove {
@@ -76,7 +76,7 @@ pub struct DrainArgs {
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
     /// Create a join token; it is shown only once
-    #[command(aliases = ["c", "new"], after_help = "Example:\n  hsraft token create --name hs2 --ttl 15m\n  hsraft token create --uses 2 --from-cidr 10.0.0.0/24")]
+    #[command(aliases = ["c", "new"], after_help = "Example:\n  hsraft member token create --name hs2 --ttl 15m\n  hsraft member token create --uses 2 --from-cidr 10.0.0.0/24")]
     Create {
         /// Lifetime of the token, at most 24h
         #[arg(long, default_value = "15m", value_parser = duration::parse)]
@@ -95,10 +95,10 @@ pub enum TokenCommand {
         from_cidr: Vec<String>,
     },
     /// List join tokens
-    #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft token list")]
+    #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft member token list")]
     List,
     /// Revoke a join token
-    #[command(aliases = ["rm", "delete"], after_help = "Example:\n  hsraft token revoke 3f9a0c1e")]
+    #[command(aliases = ["rm", "delete"], after_help = "Example:\n  hsraft member token revoke 3f9a0c1e")]
     Revoke {
         /// Id of the token, as shown by `token list`
         id: String,
@@ -154,9 +154,9 @@ pub async fn members(args: MembersArgs, ctx: &CommandContext) -> Result<(), Prob
 }
 
 /// `member …`.
-pub async fn member(word: MemberCommand, ctx: &CommandContext) -> Result<(), Problem> {
+pub async fn member(word: MembershipCommand, ctx: &CommandContext) -> Result<(), Problem> {
     match word {
-        MemberCommand::Remove { member, risk_quorum } => {
+        MembershipCommand::Remove { member, risk_quorum } => {
             if !ctx
                 .is_confirmed(&format!("Remove member {member} permanently? Its data directory cannot be used again."))
             {
@@ -165,29 +165,29 @@ pub async fn member(word: MemberCommand, ctx: &CommandContext) -> Result<(), Pro
             remove(&member, risk_quorum, ctx).await?;
             ctx.output.done("Member removed")
         }
-        MemberCommand::Connect { peer: address } => {
+        MembershipCommand::Connect { peer: address } => {
             let found: ConnectedMember =
                 ctx.client.post("/api/v1/cluster/connect", &json!({ "address": address })).await?;
             ctx.output.show_native(&found, || format!("Connected to {} at {address}; see: hsraft status\n", found.name))
         }
-        MemberCommand::Promote { member } => {
+        MembershipCommand::Promote { member } => {
             set_role(&member, "voter", ctx).await?;
             ctx.output.done(match ctx.force {
                 true => {
                     "The member becomes a voter once it has caught up, even if the number of voters becomes even; see: \
-                     hsraft members"
+                     hsraft member list"
                 }
                 false => {
                     "The member becomes a voter once it has caught up, provided that the number of voters stays odd; \
-                     see: hsraft members"
+                     see: hsraft member list"
                 }
             })
         }
-        MemberCommand::Demote { member } => {
+        MembershipCommand::Demote { member } => {
             set_role(&member, "learner", ctx).await?;
             ctx.output.done(
                 "The member becomes a learner as soon as the other voters have a quorum without it; see: \
-                             hsraft members",
+                             hsraft member list",
             )
         }
     }
@@ -232,7 +232,7 @@ pub async fn drain(args: DrainArgs, draining: bool, ctx: &CommandContext) -> Res
     ctx.output.done(&match draining {
         true => format!(
             "{member} is draining: it gives up leadership and its clients reconnect to other members; to undo this, \
-             run: hsraft undrain {member}"
+             run: hsraft member undrain {member}"
         ),
         false => format!("{member} is back in service"),
     })
@@ -451,7 +451,7 @@ fn footer(summary: &ClusterSummary, now: Timestamp, language: MessageLanguage) -
     let message: String = message.map(|line| marked(summary.translate(line, language))).collect();
     let incidents = match summary.recent_incidents {
         0 => String::new(),
-        count => format!("{} in the last 24 hours; see: hsraft history\n", counted(count, "incident")),
+        count => format!("{} in the last 24 hours; see: hsraft cluster history\n", counted(count, "incident")),
     };
     let since = match summary.leading_secs {
         0 => String::new(),

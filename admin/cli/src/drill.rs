@@ -53,21 +53,21 @@ use crate::lab;
 #[derive(Debug, Subcommand)]
 pub enum DrillCommand {
     /// List the available drills
-    #[command(alias = "ls", after_help = "Example:\n  hsraft drill list")]
+    #[command(alias = "ls", after_help = "Example:\n  hsraft cluster drill list")]
     List,
     /// Show what a drill would do, to which member, and whether it can start; changes nothing
-    #[command(after_help = "Example:\n  hsraft drill plan leader-kill --lab lab")]
+    #[command(after_help = "Example:\n  hsraft cluster drill plan leader-kill --lab lab")]
     Plan(RunArgs),
     /// Run a drill and report the result; exit codes: 0 PASS, 1 FAIL, 16 cannot start, 20 ABORTED or VOID
     #[command(
-        after_help = "Examples:\n  hsraft drill run leader-kill --lab lab --repeats 20\n  hsraft drill run leader-transfer --yes\n  hsraft drill run full-disaster --yes"
+        after_help = "Examples:\n  hsraft cluster drill run leader-kill --lab lab --repeats 20\n  hsraft cluster drill run leader-transfer --yes\n  hsraft cluster drill run full-disaster --yes"
     )]
     Run(RunArgs),
     /// Show the report of a run [default: the latest]
-    #[command(after_help = "Example:\n  hsraft drill report --lab lab -o html > report.html")]
+    #[command(after_help = "Example:\n  hsraft cluster drill report --lab lab -o html > report.html")]
     Report(ReportArgs),
     /// Stop the running drill on all reachable members
-    #[command(after_help = "Example:\n  hsraft drill stop")]
+    #[command(after_help = "Example:\n  hsraft cluster drill stop")]
     Stop(DrillTargetArgs),
 }
 
@@ -177,7 +177,8 @@ fn list(output: &Output) -> Result<(), Problem> {
             let risk = format!("{:?}", drill.risk).to_lowercase();
             table.row([drill.name.into(), risk, place.into(), drill.cadence.into(), drill.does.into()]);
         }
-        table.render() + "\nTo see the details of a drill and whether it can start, run: hsraft drill plan NAME\n"
+        table.render()
+            + "\nTo see the details of a drill and whether it can start, run: hsraft cluster drill plan NAME\n"
     })
 }
 
@@ -376,7 +377,7 @@ async fn run_drill(args: RunArgs, global: &GlobalOptions, output: Output) -> Res
     tracing::info!(drill = id, verdict = %report.verdict, "drill finished");
     output.show_native(&report, || {
         format!(
-            "{}{}\nReport: {}\nShow it again: hsraft drill report {id} --records {}\n",
+            "{}{}\nReport: {}\nShow it again: hsraft cluster drill report {id} --records {}\n",
             summary(&report),
             report.findings.iter().map(|one| format!("! {}\n", one.text)).collect::<String>(),
             page.display(),

@@ -27,16 +27,16 @@ pub enum FederatedIdentityCommand {
         mut_arg("issuer", |arg| arg.required(true)),
         mut_arg("subject", |arg| arg.required(true)),
         mut_arg("scopes", |arg| arg.required(true)),
-        after_help = "Example:\n  hsraft federated-identities create --issuer https://token.actions.githubusercontent.com --subject 'repo:acme/app:*' --scope auth_keys --tag tag:ci"
+        after_help = "Example:\n  hsraft oauth-clients federated create --issuer https://token.actions.githubusercontent.com --subject 'repo:acme/app:*' --scope auth_keys --tag tag:ci"
     )]
     Create(IdentityOptions),
     /// List federated identities
-    #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft federated-identities list")]
+    #[command(aliases = ["ls", "show"], after_help = "Example:\n  hsraft oauth-clients federated list")]
     List,
     /// Change a federated identity; each flag replaces the previous value or list
-    #[command(after_help = "Example:\n  hsraft federated-identities update --id abcdefghijkl --jwks keys.json")]
+    #[command(after_help = "Example:\n  hsraft oauth-clients federated update --id abcdefghijkl --jwks keys.json")]
     Update {
-        /// Client id, as shown by `federated-identities list`
+        /// Client id, as shown by `federated list`
         #[arg(short, long)]
         id: String,
         #[command(flatten)]
@@ -49,9 +49,9 @@ pub enum FederatedIdentityCommand {
         no_jwks: bool,
     },
     /// Delete a federated identity and its access tokens
-    #[command(aliases = ["remove", "del"], after_help = "Example:\n  hsraft federated-identities delete --id abcdefghijkl")]
+    #[command(aliases = ["remove", "del"], after_help = "Example:\n  hsraft oauth-clients federated delete --id abcdefghijkl")]
     Delete {
-        /// Client id, as shown by `federated-identities list`
+        /// Client id, as shown by `federated list`
         #[arg(short, long)]
         id: String,
     },
@@ -136,7 +136,7 @@ pub async fn run(word: FederatedIdentityCommand, ctx: &CommandContext) -> Result
             if options == IdentityOptions::default() && !no_claims && !no_jwks {
                 return Err(Problem::of(
                     &codes::USAGE,
-                    "nothing to change; see: hsraft federated-identities update --help",
+                    "nothing to change; see: hsraft oauth-clients federated update --help",
                 ));
             }
             let (path, _) = find(ctx, &id).await?;
@@ -179,7 +179,7 @@ async fn find(ctx: &CommandContext, id: &str) -> Result<(String, Identity), Prob
     if known.key_type != KEY_TYPE {
         return Err(Problem::of(
             &codes::USAGE,
-            "this id is not a federated identity's; see: hsraft federated-identities list",
+            "this id is not a federated identity's; see: hsraft oauth-clients federated list",
         ));
     }
     Ok((path, known))

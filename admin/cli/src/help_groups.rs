@@ -4,39 +4,15 @@ use std::fmt::Write;
 
 use clap::Command;
 
-const GROUPS: [(&str, &[&str]); 8] = [
-    ("Set up a member", &["init", "join", "serve", "configtest", "check"]),
-    ("Manage the tailnet", &["users", "nodes", "services", "preauthkeys", "auth", "ssh", "policy", "lock", "settings"]),
-    ("Connect other programs", &["apikeys", "oauth-clients", "federated-identities", "webhooks"]),
-    (
-        "Monitor and troubleshoot",
-        &["status", "history", "members", "health", "diagnose", "audit", "verify", "explain", "debug"],
-    ),
-    (
-        "Maintain the cluster",
-        &[
-            "token",
-            "member",
-            "relays",
-            "urls",
-            "drain",
-            "undrain",
-            "restart",
-            "transfer-leader",
-            "leave",
-            "upgrade",
-            "clock",
-            "cert",
-            "key",
-        ],
-    ),
-    ("Back up and recover", &["snapshot", "recovery-key", "recover", "data", "drill"]),
-    ("Migrate from Headscale", &["config", "import", "export"]),
-    ("Tools", &["lab", "mockoidc", "generate", "completion", "manual", "version", "help"]),
+const GROUPS: [(&str, &[&str]); 4] = [
+    ("Set up", &["init", "join", "serve", "migrate", "lab"]),
+    ("Manage the tailnet", &["users", "nodes", "preauthkeys", "auth", "policy", "dns", "services"]),
+    ("Connect other programs", &["apikeys", "oauth-clients"]),
+    ("Operate the cluster", &["status", "member", "cluster", "settings", "backup", "key", "explain"]),
 ];
 
-/// The description of clap's own subcommand, which exists only once the grammar is built.
-const HELP: &str = "Print this message or the help of the given subcommand(s)";
+/// Rarely needed, so only their names are listed.
+const TOOLS: [&str; 7] = ["completion", "configtest", "debug", "generate", "health", "mockoidc", "version"];
 
 /// Replaces the list of subcommands in the help of the top level.
 pub fn apply(command: Command) -> Command {
@@ -46,10 +22,11 @@ pub fn apply(command: Command) -> Command {
     for (title, names) in GROUPS {
         let _ = writeln!(text, "\n{header}{title}:{header:#}");
         for name in names {
-            let about = command.find_subcommand(name).and_then(Command::get_about).map(ToString::to_string);
-            let _ = writeln!(text, "  {literal}{name:width$}{literal:#}  {}", about.as_deref().unwrap_or(HELP));
+            let about = command.find_subcommand(name).and_then(Command::get_about).cloned().unwrap_or_default();
+            let _ = writeln!(text, "  {literal}{name:width$}{literal:#}  {about}");
         }
     }
+    let _ = writeln!(text, "\n{header}Tools, as in Headscale:{header:#}\n  {literal}{}{literal:#}", TOOLS.join(", "));
     let _ = write!(text, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");
     command.help_template(text)
 }
@@ -60,11 +37,10 @@ mod tests {
 
     #[test]
     fn every_visible_command_is_in_exactly_one_group() {
-        let mut command = crate::command();
-        command.build();
+        let command = crate::command();
         let mut visible: Vec<&str> =
             command.get_subcommands().filter(|below| !below.is_hide_set()).map(Command::get_name).collect();
-        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+        let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).chain(TOOLS).collect();
         visible.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, visible);
@@ -73,9 +49,7 @@ mod tests {
     #[test]
     fn the_help_has_the_groups_and_all_options() {
         let help = crate::command().render_help().to_string();
-        for text in
-            ["\nBack up and recover:\n  snapshot              Save, list", "--config", "--socket", "Start here:"]
-        {
+        for text in ["\nOperate the cluster:\n  status         Show cluster", "--config", "--socket", "Start here:"] {
             assert!(help.contains(text), "{text:?} is not in {help}");
         }
         assert!(!help.contains("Commands:"), "{help}");

@@ -63,7 +63,8 @@ pub async fn run(args: HistoryArgs, ctx: &CommandContext) -> Result<(), Problem>
     let history: History = ctx.client.get(&path).await?;
     ctx.output.show_native(&history, || table(&history, ctx.output.language.into()).render())?;
     if !history.is_recorded {
-        ctx.output.warn(&["the history is kept from feature level 9 on; run: hsraft upgrade finalize".to_owned()]);
+        ctx.output
+            .warn(&["the history is kept from feature level 9 on; run: hsraft cluster upgrade finalize".to_owned()]);
     }
     if history.omitted > 0 {
         ctx.output

@@ -13,7 +13,7 @@ pub struct JoinArgs {
     /// Comma-separated host names or addresses of existing members; the default port is 7443
     #[arg(required = true, value_delimiter = ',', value_name = "ADDRESS", value_parser = address)]
     pub addresses: Vec<String>,
-    /// Join token that `hsraft init` or `hsraft token create` printed
+    /// Join token that `hsraft init` or `hsraft member token create` printed
     #[arg(long, env = "HSRAFT_JOIN_TOKEN", hide_env_values = true)]
     pub token: String,
     /// Name of the lost member to replace; the token must have been created for that name

@@ -19,10 +19,12 @@ pub mod context;
 mod debug;
 mod delivery;
 mod diagnose;
+mod dns;
 pub mod drill;
 pub mod duration;
 mod federated_identities;
 mod go_format;
+mod grammar;
 mod help_groups;
 mod history;
 pub mod init;
@@ -60,11 +62,15 @@ use std::{
 };
 
 use api::problem::{Problem, exit};
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser};
 use futures::future::LocalBoxFuture;
 use state_machine::codes;
 
 pub use context::CommandContext;
+pub use grammar::{
+    AuthCommand, CliCommand, ClusterCommand, ConfigtestArgs, ExplainArgs, KeyCommand, MemberCommand, MigrateCommand,
+    NodesCommand, OauthCommand, ServeArgs,
+};
 pub use init::InitArgs;
 pub use join::{JoinArgs, WaitFor};
 pub use lab::balancer::forward_to_first;
@@ -115,249 +121,6 @@ pub struct GlobalOptions {
     /// `--wait` of a command that can revoke access; none for other commands.
     #[arg(skip)]
     pub wait_for_nodes: Option<bool>,
-}
-
-/// The top-level subcommands.
-#[derive(Debug, Subcommand)]
-pub enum CliCommand {
-    /// Create a cluster with this machine as its first member, and print the join command for the next member
-    #[command(
-        alias = "found",
-        after_help = "Examples:\n  hsraft init https://hs.example.com\n  hsraft init https://hs.example.com --cert fullchain.pem --key privkey.pem\n  hsraft init http://203.0.113.1:8080\n  hsraft init https://hs.example.com --plain-http   # behind a proxy that terminates TLS"
-    )]
-    Init(InitArgs),
-    /// Run a member; if the data directory is empty, this creates a new cluster
-    #[command(after_help = "Example:\n  hsraft serve --config /etc/hsraft/config.yaml")]
-    Serve(ServeArgs),
-    /// Join this machine to a cluster, and start the hsraft service or, if there is none, run the member in this
-    /// process
-    #[command(
-        after_help = "Examples:\n  hsraft join 10.0.0.1 --token hsr1.…\n  hsraft join 10.0.0.1 --token hsr1.… --config config.yaml   # runs the member in this process"
-    )]
-    Join(JoinArgs),
-    /// Check the configuration file and print its errors
-    #[command(after_help = "Example:\n  hsraft configtest --config /etc/hsraft/config.yaml")]
-    Configtest(ConfigtestArgs),
-    /// Check the disk, network, DNS, certificates, clocks and backups of this machine; exits with code 16 if a check
-    /// fails
-    #[command(after_help = "Example:\n  hsraft check\n  hsraft check perf,net --members 10.0.0.1:7443 -o json")]
-    Check(program::CheckArgs),
-    /// Convert configuration files
-    #[command(subcommand)]
-    Config(ConfigCommand),
-    /// Run an OpenID Connect provider for tests; it accepts every login
-    #[command(
-        name = "mockoidc",
-        after_help = "Example:\n  MOCKOIDC_CLIENT_ID=hsraft MOCKOIDC_CLIENT_SECRET=secret MOCKOIDC_ADDR=127.0.0.1 MOCKOIDC_PORT=10000 \\\n    MOCKOIDC_USERS='[{\"Subject\":\"1\",\"Email\":\"ann@example.com\",\"EmailVerified\":true,\"PreferredUsername\":\"ann\"}]' hsraft mockoidc"
-    )]
-    MockOidc,
-
-    /// Manage users, who own nodes
-    #[command(subcommand, alias = "user", aliases = ["namespaces", "namespace", "ns"])]
-    Users(users::UserCommand),
-    /// Manage nodes, the machines of the tailnet
-    #[command(subcommand, alias = "node", aliases = ["machines", "machine"])]
-    Nodes(nodes::NodeCommand),
-    /// Manage services, which have their own name and are served by any healthy host
-    #[command(subcommand, aliases = ["service", "svc"])]
-    Services(services::ServiceCommand),
-    /// Allow and inspect tailnet lock, with which nodes accept only signed peers
-    #[command(subcommand)]
-    Lock(lock::LockCommand),
-    /// Manage pre-auth keys, which register nodes without a login
-    #[command(subcommand, name = "preauthkeys", aliases = ["preauthkey", "authkey", "pre"])]
-    PreAuthKeys(pre_auth_keys::PreAuthKeyCommand),
-    /// Manage API keys, which authenticate API clients
-    #[command(subcommand, name = "apikeys", aliases = ["apikey", "api"])]
-    ApiKeys(api_keys::ApiKeyCommand),
-    /// Manage OAuth clients, which obtain tokens for the Tailscale API
-    #[command(subcommand, name = "oauth-clients", aliases = ["oauth-client", "oauthclients", "oauthclient", "oauth"])]
-    OauthClients(oauth_clients::OauthClientCommand),
-    /// Manage federated identities, with which CI jobs and pods join without a secret
-    #[command(subcommand, name = "federated-identities", aliases = ["federated-identity", "federated"])]
-    FederatedIdentities(federated_identities::FederatedIdentityCommand),
-    /// Manage the access control policy
-    #[command(subcommand)]
-    Policy(policy::PolicyCommand),
-    /// Find out why a connection fails, by asking the nodes; exits with code 1 if a check fails
-    #[command(
-        after_help = "Examples:\n  hsraft diagnose laptop web1:443\n  hsraft diagnose laptop 10.1.2.3:22 --proto tcp"
-    )]
-    Diagnose(diagnose::DiagnoseArgs),
-    /// Show, change, reload and roll back the cluster-wide settings
-    #[command(subcommand, alias = "setting")]
-    Settings(settings::SettingsCommand),
-    /// Approve or reject pending logins and SSH connections
-    #[command(subcommand)]
-    Auth(nodes::AuthCommand),
-    /// Approve or reject SSH connections that require a check
-    #[command(subcommand)]
-    Ssh(ssh::SshCommand),
-
-    /// Manage webhooks, which report changes to a URL
-    #[command(subcommand, alias = "webhook")]
-    Webhooks(webhooks::WebhookCommand),
-
-    /// Read the audit log: who changed what, when and from where
-    #[command(subcommand)]
-    Audit(audit::AuditCommand),
-
-    /// Manage routes with the syntax of Headscale before 0.26; use nodes list-routes and nodes approve-routes instead
-    #[command(subcommand, hide = true, alias = "route")]
-    Routes(routes::RouteCommand),
-    /// Create test nodes and support bundles
-    #[command(subcommand)]
-    Debug(debug::DebugCommand),
-
-    /// List the members of the cluster
-    #[command(after_help = "Example:\n  hsraft members --watch")]
-    Members(cluster::MembersArgs),
-    /// Remove, promote or demote a member
-    #[command(subcommand)]
-    Member(cluster::MemberCommand),
-    /// Show cluster health; exit codes: 0 healthy, 1 degraded, 3 no quorum, 12 unreachable
-    #[command(after_help = "Example:\n  hsraft status -o json | jq .verdict")]
-    Status,
-    /// Show past findings, leaders, restarts and outages of tagged nodes
-    #[command(
-        after_help = "Example:\n  hsraft history --since 12h\n  hsraft history --subject hs2 --severity degraded"
-    )]
-    History(history::HistoryArgs),
-    /// Manage join tokens, which admit new members
-    #[command(subcommand)]
-    Token(cluster::TokenCommand),
-    /// Manage relay hosts, which run only DERP and STUN
-    #[command(subcommand, alias = "relay")]
-    Relays(relays::RelayCommand),
-    /// List the server URLs in use, and the nodes that do not use the current one
-    #[command(after_help = "Example:\n  hsraft urls")]
-    Urls,
-    /// Drain a member before maintenance: it gives up leadership, moves its clients, and reports itself as not ready
-    #[command(after_help = "Example:\n  hsraft drain hs2")]
-    Drain(cluster::DrainArgs),
-    /// Return a drained member to service
-    #[command(after_help = "Example:\n  hsraft undrain hs2")]
-    Undrain(cluster::DrainArgs),
-    /// Restart the local member once all other members are healthy; concurrent restarts take turns
-    #[command(
-        after_help = "Examples:\n  hsraft restart\n  hsraft restart --command 'docker restart hsraft'\nExits with code 20 if the other members do not become healthy in time; you can then run it again."
-    )]
-    Restart(program::RestartArgs),
-    /// Remove a member from the cluster: drain it, transfer its leadership, delete it from the member list
-    #[command(
-        after_help = "Examples:\n  hsraft leave --drain-timeout 1m\n  hsraft leave --wipe --config /etc/hsraft/config.yaml"
-    )]
-    Leave(program::LeaveArgs),
-    /// Transfer leadership to another member
-    #[command(after_help = "Example:\n  hsraft transfer-leader --to hs2")]
-    TransferLeader(cluster::TransferArgs),
-
-    /// Upgrade the cluster: check a new version, show progress, finalize
-    #[command(subcommand)]
-    Upgrade(upgrade::UpgradeCommand),
-    /// Inspect cluster time, and set it back after a wrong clock has moved it ahead
-    #[command(subcommand)]
-    Clock(clock::ClockCommand),
-
-    /// Import the database of a Headscale server
-    #[command(
-        after_help = "Examples:\n  hsraft import --from headscale --db /var/lib/headscale/db.sqlite --dry-run\n  hsraft import --from headscale --db postgres://headscale:secret@localhost:5432/headscale --dry-run"
-    )]
-    Import(program::ImportArgs),
-    /// Export a database that a Headscale server can open
-    #[command(after_help = "Example:\n  hsraft export --to headscale --db headscale.sqlite")]
-    Export(program::ExportArgs),
-    /// Compare the states of all members, or verify the checksums on a disk; exits with code 40 on a mismatch
-    #[command(
-        after_help = "Examples:\n  hsraft verify --cluster\n  hsraft verify --deep\n  hsraft verify --deep --data-dir /var/lib/hsraft   # of a stopped member"
-    )]
-    Verify(verify::VerifyArgs),
-    /// Inspect the data directory of this machine, or set its data aside
-    #[command(subcommand)]
-    Data(program::DataCommand),
-    /// Save, list, verify and restore backups
-    #[command(subcommand, alias = "snapshots")]
-    Snapshot(backup::SnapshotCommand),
-    /// Manage member and server certificates
-    #[command(subcommand, alias = "certs")]
-    Cert(certificates::CertCommand),
-    /// Manage the keys that encrypt the cluster's secrets
-    #[command(subcommand)]
-    Key(certificates::DataKeyCommand),
-    /// Manage the recovery key, which decrypts backups
-    #[command(subcommand)]
-    RecoveryKey(backup::RecoveryKeyCommand),
-    /// Recover when a majority of the members is lost, or all end at one log entry
-    #[command(
-        after_help = "Example:\n  hsraft recover plan --survivor /var/lib/hsraft\n  hsraft recover --force-new-cluster --data-dir /var/lib/hsraft --expect-last-log 184223 --acknowledge-data-loss"
-    )]
-    Recover(backup::RecoverArgs),
-
-    /// Run failure drills: inject a fault under load and measure the recovery
-    #[command(subcommand, alias = "drills")]
-    Drill(drill::DrillCommand),
-
-    /// Explain an error code such as HSR-2001; lists all codes if none is given
-    #[command(after_help = "Example:\n  hsraft explain HSR-2001")]
-    Explain(ExplainArgs),
-    /// Check whether the member can serve requests; exits with code 1 if not
-    #[command(after_help = "Example:\n  hsraft health && echo fine")]
-    Health,
-    /// Show the version of this binary
-    #[command(after_help = "Example:\n  hsraft version -o json")]
-    Version,
-    /// Generate a key for a configuration file
-    #[command(subcommand, alias = "gen")]
-    Generate(shell::GenerateCommand),
-    /// Generate shell completions
-    #[command(after_help = "Example:\n  hsraft completion bash > /etc/bash_completion.d/hsraft")]
-    Completion(shell::Completion),
-    /// Generate man pages
-    #[command(alias = "man", after_help = "Example:\n  hsraft manual /usr/share/man/man1")]
-    Manual(shell::Manual),
-    /// Run a test cluster on this machine
-    #[command(subcommand)]
-    Lab(lab_command::LabCommand),
-}
-
-/// `serve`.
-#[derive(Args, Clone, Debug, Default)]
-pub struct ServeArgs {
-    /// Check the configuration and exit; for upgrade scripts written for other servers
-    #[arg(long, hide = true)]
-    pub migrate_only: bool,
-}
-
-/// `explain`.
-#[derive(Args, Clone, Debug)]
-pub struct ExplainArgs {
-    /// Error code: HSR-nnnn, or only the number
-    pub code: Option<String>,
-}
-
-/// What can be done with a configuration file.
-#[derive(Debug, Subcommand)]
-pub enum ConfigCommand {
-    /// Convert a configuration file from Headscale 0.22 to 0.28 to the current keys; keeps comments and lists the
-    /// changes
-    #[command(after_help = "Example:\n  hsraft config migrate /etc/headscale/config.yaml > /etc/hsraft/config.yaml")]
-    Migrate {
-        /// Configuration file to convert
-        file: PathBuf,
-    },
-    /// Migrate the Headscale server on this machine to a new cluster: keys, files, database and service
-    #[command(
-        after_help = "Examples:\n  hsraft config from-headscale --dry-run\n  hsraft config from-headscale /etc/headscale/config.yaml"
-    )]
-    FromHeadscale(program::FromHeadscaleArgs),
-}
-
-/// `configtest`.
-#[derive(Args, Clone, Debug, Default)]
-pub struct ConfigtestArgs {
-    /// Check for a member that will join a cluster; settings needed only to create a cluster cause warnings, not errors
-    #[arg(long)]
-    pub joining: bool,
 }
 
 /// The whole grammar, also for completion and manual pages.
@@ -411,11 +174,11 @@ fn exit_as(is_headscale: bool, code: i32) -> i32 {
 
 /// Markdown and HTML are for reports alone.
 pub fn check_format(cli: &Cli) -> Result<(), Problem> {
-    let is_report = matches!(cli.word, CliCommand::Drill(drill::DrillCommand::Report(_)));
+    let is_report = matches!(cli.word, CliCommand::Cluster(ClusterCommand::Drill(drill::DrillCommand::Report(_))));
     match matches!(cli.global.output, Format::Markdown | Format::Html) && !is_report {
         true => Err(Problem::of(
             &codes::FORMAT_UNFIT,
-            "the formats md and html are available only for drill reports: hsraft drill report -o html",
+            "the formats md and html are available only for drill reports: hsraft cluster drill report -o html",
         )),
         false => Ok(()),
     }
@@ -431,12 +194,11 @@ pub fn run(command: CliCommand, global: &GlobalOptions, output: Output) -> Local
 async fn dispatch(command: CliCommand, global: &GlobalOptions, output: Output) -> Result<i32, Problem> {
     let done = match command {
         CliCommand::Lab(command) => return lab_command::run(command, &output).await,
-        CliCommand::Drill(command) => return drill::run(command, global, output).await,
+        CliCommand::Cluster(ClusterCommand::Drill(command)) => return drill::run(command, global, output).await,
         CliCommand::Version => return server::version(&output).await,
         CliCommand::Explain(args) => server::explain(args.code.as_deref(), &output),
         CliCommand::Generate(command) => shell::generate(&command, &output),
         CliCommand::Completion(args) => shell::completion(&args, &output),
-        CliCommand::Manual(args) => shell::manual(&args, &output),
         CliCommand::Policy(policy::PolicyCommand::Convert { file, write }) => {
             policy::convert(&policy::read(&file)?, write.as_deref(), &output)
         }
@@ -444,7 +206,9 @@ async fn dispatch(command: CliCommand, global: &GlobalOptions, output: Output) -
         CliCommand::Policy(policy::PolicyCommand::Preview { scenario }) => {
             return policy::preview(&policy::read(&scenario)?, &output);
         }
-        CliCommand::Audit(audit::AuditCommand::Verify { file: Some(file) }) => audit::verify_file(&file, &output),
+        CliCommand::Cluster(ClusterCommand::Audit(audit::AuditCommand::Verify { file: Some(file) })) => {
+            audit::verify_file(&file, &output)
+        }
         command => {
             let ctx = CommandContext::open(global, output)?;
             match (call_member(command, &ctx).await?, global.wait_for_nodes) {
@@ -464,43 +228,60 @@ pub fn call_member(command: CliCommand, ctx: &CommandContext) -> LocalBoxFuture<
 async fn dispatch_to_member(command: CliCommand, ctx: &CommandContext) -> Result<i32, Problem> {
     let done = match command {
         CliCommand::Users(command) => users::run(command, ctx).await,
-        CliCommand::Nodes(command) => nodes::run(command, ctx).await,
-        CliCommand::Services(command) => services::run(command, ctx).await,
-        CliCommand::Lock(command) => lock::run(command, ctx).await,
+        CliCommand::Nodes(NodesCommand::Manage(command)) => nodes::run(command, ctx).await,
+        CliCommand::Nodes(NodesCommand::Diagnose(args)) => return diagnose::run(args, ctx).await,
+        CliCommand::Nodes(NodesCommand::Lock(command)) => lock::run(command, ctx).await,
         CliCommand::PreAuthKeys(command) => pre_auth_keys::run(command, ctx).await,
-        CliCommand::ApiKeys(command) => api_keys::run(command, ctx).await,
-        CliCommand::OauthClients(command) => oauth_clients::run(command, ctx).await,
-        CliCommand::FederatedIdentities(command) => federated_identities::run(command, ctx).await,
+        CliCommand::Auth(AuthCommand::Logins(command)) => nodes::run_auth(command, ctx).await,
+        CliCommand::Auth(AuthCommand::Ssh(command)) => ssh::run(command, ctx).await,
         CliCommand::Policy(command) => return policy::run(command, ctx).await,
-        CliCommand::Diagnose(args) => return diagnose::run(args, ctx).await,
-        CliCommand::Settings(command) => return settings::run(command, ctx).await,
-        CliCommand::Auth(command) => nodes::run_auth(command, ctx).await,
-        CliCommand::Ssh(command) => ssh::run(command, ctx).await,
-        CliCommand::Webhooks(command) => webhooks::run(command, ctx).await,
-        CliCommand::Audit(command) => audit::run(command, ctx).await,
-        CliCommand::Routes(command) => routes::run(command, ctx).await,
-        CliCommand::Debug(command) => debug::run(command, ctx).await,
-        CliCommand::Members(args) => cluster::members(args, ctx).await,
-        CliCommand::Member(command) => cluster::member(command, ctx).await,
-        CliCommand::History(args) => history::run(args, ctx).await,
+        CliCommand::Dns(command) => return dns::run(command, ctx).await,
+        CliCommand::Services(command) => services::run(command, ctx).await,
+        CliCommand::ApiKeys(command) => api_keys::run(command, ctx).await,
+        CliCommand::OauthClients(OauthCommand::Clients(command)) => oauth_clients::run(command, ctx).await,
+        CliCommand::OauthClients(OauthCommand::Federated(command)) => federated_identities::run(command, ctx).await,
         CliCommand::Status => return cluster::status(ctx).await,
-        CliCommand::Token(command) => cluster::token(command, ctx).await,
-        CliCommand::Relays(relays::RelayCommand::Manage(command)) => relays::run(command, ctx).await,
-        CliCommand::Urls => urls::list(ctx).await,
-        CliCommand::Clock(command) => clock::run(command, ctx).await,
-        CliCommand::Upgrade(command) => return upgrade::run(command, ctx).await,
-        CliCommand::TransferLeader(args) => cluster::transfer_leader(args, ctx).await,
-        CliCommand::Drain(args) => cluster::drain(args, true, ctx).await,
-        CliCommand::Undrain(args) => cluster::drain(args, false, ctx).await,
+        CliCommand::Member(command) => dispatch_member(command, ctx).await,
+        CliCommand::Cluster(command) => return dispatch_cluster(command, ctx).await,
+        CliCommand::Settings(command) => return settings::run(command, ctx).await,
+        CliCommand::Backup(command) if command.is_status() => return backup::agent_status(ctx).await,
+        CliCommand::Key(KeyCommand::Data(command)) => certificates::key(command, ctx).await,
+        CliCommand::Key(KeyCommand::Recovery(command)) => backup::recovery_key(command, ctx).await,
+        CliCommand::Debug(command) => debug::run(command, ctx).await,
         CliCommand::Health => return server::health(ctx).await,
-        CliCommand::Verify(args) => return verify::run(args, ctx).await,
-        CliCommand::Recover(backup::RecoverArgs {
-            word: Some(backup::RecoverCommand::SkipEntry { index }), ..
+        CliCommand::Routes(command) => routes::run(command, ctx).await,
+        _ => Err(is_of_the_program()),
+    };
+    done.map(|()| exit::OK)
+}
+
+async fn dispatch_member(command: MemberCommand, ctx: &CommandContext) -> Result<(), Problem> {
+    match command {
+        MemberCommand::List(args) => cluster::members(args, ctx).await,
+        MemberCommand::Token(command) => cluster::token(command, ctx).await,
+        MemberCommand::Drain(args) => cluster::drain(args, true, ctx).await,
+        MemberCommand::Undrain(args) => cluster::drain(args, false, ctx).await,
+        MemberCommand::TransferLeader(args) => cluster::transfer_leader(args, ctx).await,
+        MemberCommand::Change(command) => cluster::member(command, ctx).await,
+        _ => Err(is_of_the_program()),
+    }
+}
+
+async fn dispatch_cluster(command: ClusterCommand, ctx: &CommandContext) -> Result<i32, Problem> {
+    let done = match command {
+        ClusterCommand::History(args) => history::run(args, ctx).await,
+        ClusterCommand::Audit(command) => audit::run(command, ctx).await,
+        ClusterCommand::Webhooks(command) => webhooks::run(command, ctx).await,
+        ClusterCommand::Upgrade(command) => return upgrade::run(command, ctx).await,
+        ClusterCommand::Cert(command) => certificates::cert(command, ctx).await,
+        ClusterCommand::Relays(relays::RelayCommand::Manage(command)) => relays::run(command, ctx).await,
+        ClusterCommand::Urls => urls::list(ctx).await,
+        ClusterCommand::Verify(args) => return verify::run(args, ctx).await,
+        ClusterCommand::Clock(command) => clock::run(command, ctx).await,
+        ClusterCommand::Recover(backup::RecoverArgs {
+            word: Some(backup::RecoverCommand::SkipEntry { index }),
+            ..
         }) => backup::skip_entry(index, ctx).await,
-        CliCommand::RecoveryKey(command) => backup::recovery_key(command, ctx).await,
-        CliCommand::Snapshot(backup::SnapshotCommand::Agent(_)) => return backup::agent_status(ctx).await,
-        CliCommand::Cert(command) => certificates::cert(command, ctx).await,
-        CliCommand::Key(command) => certificates::key(command, ctx).await,
         _ => Err(is_of_the_program()),
     };
     done.map(|()| exit::OK)

@@ -11,16 +11,16 @@ const PATH: &str = "/api/v1/cluster/lock";
 #[derive(Debug, Subcommand)]
 pub enum LockCommand {
     /// Show the trusted keys, and the nodes that are locked out with the commands that sign them
-    #[command(after_help = "Example:\n  hsraft lock status")]
+    #[command(after_help = "Example:\n  hsraft nodes lock status")]
     Status,
     /// Let an administrator's node enable tailnet lock; only for owners
-    #[command(after_help = "Example:\n  hsraft lock allow")]
+    #[command(after_help = "Example:\n  hsraft nodes lock allow")]
     Allow,
     /// Withdraw the permission to enable tailnet lock; only for owners
-    #[command(after_help = "Example:\n  hsraft lock disallow")]
+    #[command(after_help = "Example:\n  hsraft nodes lock disallow")]
     Disallow,
     /// Discard the lock after all disablement secrets were lost; cuts off the nodes that still enforce it
-    #[command(after_help = "Example:\n  hsraft lock reset")]
+    #[command(after_help = "Example:\n  hsraft nodes lock reset")]
     Reset,
 }
 
@@ -73,7 +73,7 @@ fn page(status: &LockStatus) -> String {
         LockStatus { allowed: true, .. } => {
             "Tailnet lock is allowed, but not enabled. To enable it, run on an administrator's node: tailscale lock init\n".into()
         }
-        _ => "Tailnet lock is not allowed. An owner can allow it with: hsraft lock allow\n".into(),
+        _ => "Tailnet lock is not allowed. An owner can allow it with: hsraft nodes lock allow\n".into(),
     };
     let paragraphs = status.nodes.chunk_by(|one, next| one.problem == next.problem).flat_map(|nodes| {
         // Each node that must be signed has a command of its own.

@@ -77,7 +77,7 @@ fn table(logins: &[LoginRow]) -> Table {
 
 fn next_steps(logins: &[LoginRow]) -> String {
     match logins.first() {
-        None => "No pending logins. To list pending SSH connections, run: hsraft ssh list".to_owned(),
+        None => "No pending logins. To list pending SSH connections, run: hsraft auth ssh list".to_owned(),
         Some(login) if login.id.starts_with("hidden-") => {
             "The ids are hidden because this key cannot register nodes.".to_owned()
         }

@@ -42,10 +42,10 @@ pub enum CheckKind {
 #[derive(Debug, clap::Subcommand)]
 pub enum DataCommand {
     /// Show which member a data directory belongs to; changes nothing
-    #[command(after_help = "Example:\n  hsraft data status -o json | jq .state")]
+    #[command(after_help = "Example:\n  hsraft member data status -o json | jq .state")]
     Status(DataArgs),
     /// Move the files of a stopped member to set-aside/ in its data directory, so that the machine can join again
-    #[command(after_help = "Example:\n  hsraft data set-aside")]
+    #[command(after_help = "Example:\n  hsraft member data set-aside")]
     SetAside(DataArgs),
 }
 

@@ -29,10 +29,10 @@ pub enum RelayCommand {
     Manage(ManageCommand),
     /// Make this machine a relay host, and start the hsraft-relay service or, if there is none, run the relay in this
     /// process
-    #[command(after_help = "Example:\n  hsraft relays join https://hs.example.com --token hsrelay-…")]
+    #[command(after_help = "Example:\n  hsraft cluster relays join https://hs.example.com --token hsrelay-…")]
     Join(RelayJoinArgs),
     /// Run a relay host that has joined
-    #[command(after_help = "Example:\n  hsraft relays serve")]
+    #[command(after_help = "Example:\n  hsraft cluster relays serve")]
     Serve {
         /// Directory for the relay's keys
         #[arg(long, value_name = "DIR", default_value = DATA_DIR)]
@@ -43,10 +43,10 @@ pub enum RelayCommand {
 #[derive(Debug, Subcommand)]
 pub enum ManageCommand {
     /// List relay hosts
-    #[command(alias = "ls", after_help = "Example:\n  hsraft relays list")]
+    #[command(alias = "ls", after_help = "Example:\n  hsraft cluster relays list")]
     List,
     /// Create a relay host, and print the command that makes a machine join as that host
-    #[command(after_help = "Example:\n  hsraft relays create shanghai")]
+    #[command(after_help = "Example:\n  hsraft cluster relays create shanghai")]
     Create {
         /// Name of the relay host and of its region
         name: String,
@@ -55,7 +55,7 @@ pub enum ManageCommand {
         ttl: Duration,
     },
     /// Delete a relay host; its clients move to other regions, and it stops
-    #[command(alias = "del", after_help = "Example:\n  hsraft relays delete shanghai")]
+    #[command(alias = "del", after_help = "Example:\n  hsraft cluster relays delete shanghai")]
     Delete {
         /// Name of the relay host and of its region
         name: String,
@@ -113,7 +113,8 @@ pub async fn run(command: ManageCommand, ctx: &CommandContext) -> Result<(), Pro
             let new: NewRelayHost = ctx.client.post(PATH, json!({ "name": name, "ttlSecs": ttl.as_secs() })).await?;
             ctx.output.warn(&new.warnings);
             ctx.output.hint("Open TCP port 443 and UDP port 3478 on the relay host, and run there as root:");
-            ctx.output.show_native(&new, || format!("hsraft relays join {} --token {}\n", new.server_url, new.token))
+            ctx.output
+                .show_native(&new, || format!("hsraft cluster relays join {} --token {}\n", new.server_url, new.token))
         }
         ManageCommand::Delete { name } => {
             ctx.client.delete::<Value>(&format!("{PATH}/{}", escape(&name))).await?;

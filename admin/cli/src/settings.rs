@@ -13,7 +13,7 @@ use state_machine::{Timestamp, codes, counted};
 
 use crate::{CommandContext, table::Table};
 
-const PATH: &str = "/api/v1/cluster/settings";
+pub(crate) const PATH: &str = "/api/v1/cluster/settings";
 /// Tables shorten longer values; `settings get` and JSON do not.
 const VALUE_CHARS_MAX: usize = 60;
 const CHANGES_SHOWN: usize = 5;
@@ -188,7 +188,7 @@ fn page(report: &SettingsReport, dry_run: bool) -> String {
     }));
     for (label, items) in [
         ("Reloaded", &report.reloaded),
-        ("Needs hsraft restart", &report.needs_restart),
+        ("Needs hsraft member restart", &report.needs_restart),
         ("Not applied", &report.not_applied),
     ] {
         lines.extend(items.iter().map(|item| format!("{label}: {item}")));
@@ -200,7 +200,7 @@ fn change(change: &SettingChange) -> String {
     format!("{}: {} → {}", change.key, short(&change.before), short(&change.after))
 }
 
-fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),

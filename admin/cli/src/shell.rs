@@ -1,4 +1,4 @@
-//! Subcommands that need no member: `completion`, `manual` and `generate`.
+//! Subcommands that need no member: `completion` and `generate`.
 
 use std::path::{Path, PathBuf};
 
@@ -43,6 +43,9 @@ pub enum GenerateCommand {
     /// Generate a private key in the format of Headscale's files
     #[command(after_help = "Example:\n  hsraft generate private-key > noise_private.key")]
     PrivateKey,
+    /// Generate man pages
+    #[command(alias = "man", after_help = "Example:\n  hsraft generate manual /usr/share/man/man1")]
+    Manual(Manual),
 }
 
 /// Writes what the shell wants to read.
@@ -60,7 +63,7 @@ pub fn completion(args: &Completion, output: &Output) -> Result<(), Problem> {
 }
 
 /// Writes a page for every subcommand.
-pub fn manual(args: &Manual, output: &Output) -> Result<(), Problem> {
+fn manual(args: &Manual, output: &Output) -> Result<(), Problem> {
     let written = |error: std::io::Error| {
         Problem::of(&codes::FILE_UNWRITABLE, format!("cannot write to {}: {error}", args.folder.display()))
     };
@@ -80,9 +83,14 @@ fn pages(word: &clap::Command, above: &str, folder: &Path) -> std::io::Result<us
     below.map(|word| pages(word, &name, folder)).sum::<Result<usize, _>>().map(|below| below + 1)
 }
 
-/// Makes a key.
-pub fn generate(word: &GenerateCommand, output: &Output) -> Result<(), Problem> {
-    let GenerateCommand::PrivateKey = word;
+pub fn generate(command: &GenerateCommand, output: &Output) -> Result<(), Problem> {
+    match command {
+        GenerateCommand::PrivateKey => private_key(output),
+        GenerateCommand::Manual(args) => manual(args, output),
+    }
+}
+
+fn private_key(output: &Output) -> Result<(), Problem> {
     let mut key = [0u8; 32];
     rustls::crypto::ring::default_provider()
         .secure_random

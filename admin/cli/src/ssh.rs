@@ -15,16 +15,16 @@ use super::{
 #[derive(Debug, Subcommand)]
 pub enum SshCommand {
     /// List pending and recently decided SSH connections
-    #[command(alias = "ls", after_help = "Example:\n  hsraft ssh list")]
+    #[command(alias = "ls", after_help = "Example:\n  hsraft auth ssh list")]
     List,
     /// Approve a connection, and further connections between the same two nodes for the rule's checkPeriod
-    #[command(after_help = "Example:\n  hsraft ssh approve 4vXk2mJr0bQfZp8sYw1nTq7d")]
+    #[command(after_help = "Example:\n  hsraft auth ssh approve 4vXk2mJr0bQfZp8sYw1nTq7d")]
     Approve {
         /// Id that is shown to the connecting user, or the whole URL
         id: String,
     },
     /// Reject a connection
-    #[command(after_help = "Example:\n  hsraft ssh reject 4vXk2mJr0bQfZp8sYw1nTq7d")]
+    #[command(after_help = "Example:\n  hsraft auth ssh reject 4vXk2mJr0bQfZp8sYw1nTq7d")]
     Reject {
         /// Id that is shown to the connecting user, or the whole URL
         id: String,
@@ -62,7 +62,7 @@ async fn decide(ctx: &CommandContext, id: &str, word: &str, done: &str) -> Resul
     if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
         return Err(Problem::of(
             &codes::NOT_A_CHECK_ID,
-            format!("{id:?} is not a connection id; see: hsraft ssh list"),
+            format!("{id:?} is not a connection id; see: hsraft auth ssh list"),
         ));
     }
     ctx.client.post::<Value>(&format!("/api/v1/cluster/ssh-checks/{id}/{word}"), json!({})).await?;

@@ -197,7 +197,7 @@ fn nonsense_is_refused_with_exit_code_2() {
         "apikeys expire -i 1 -p abc",
         "nodes expire -i 1 -d -e 2030-01-01T00:00:00Z",
         "preauthkeys create -e tomorrow",
-        "token create --role king",
+        "member token create --role king",
         "dance",
     ] {
         let error = Cli::try_parse_from(["hsraft"].into_iter().chain(line.split(' '))).expect_err(line);

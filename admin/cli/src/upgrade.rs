@@ -21,10 +21,10 @@ pub enum UpgradeCommand {
     #[command(after_help = "Example:\n  ./hsraft-new upgrade check")]
     Check(CheckArgs),
     /// Show the version of each member and the next step
-    #[command(after_help = "Example:\n  hsraft upgrade status")]
+    #[command(after_help = "Example:\n  hsraft cluster upgrade status")]
     Status,
     /// Enable the features of the new version; after this, no member can be rolled back
-    #[command(after_help = "Example:\n  hsraft upgrade finalize")]
+    #[command(after_help = "Example:\n  hsraft cluster upgrade finalize")]
     Finalize(FinalizeArgs),
 }
 
@@ -68,7 +68,9 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
     if let Some(other) = version.filter(|version| version.trim_start_matches('v') != this) {
         return Err(Problem::of(
             &codes::UPGRADE_OTHER_PROGRAM,
-            format!("this is version {this}, not {other}; run the check with the new binary: ./hsraft upgrade check"),
+            format!(
+                "this is version {this}, not {other}; run the check with the new binary: ./hsraft cluster upgrade check"
+            ),
         ));
     }
     let upgrade = ask(ctx).await?;
@@ -92,7 +94,7 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
     ctx.output.show_native(&facts, || {
         let then = match upgrade.feature_level < FEATURE_LEVEL {
             true => format!(
-                "the cluster stays at feature level {} until you run hsraft upgrade finalize; until then, every member \
+                "the cluster stays at feature level {} until you run hsraft cluster upgrade finalize; until then, every member \
                  can be rolled back",
                 upgrade.feature_level
             ),
@@ -100,7 +102,7 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
         };
         format!(
             "{this} is compatible: it supports feature level {FEATURE_LEVEL}, the cluster uses {}\n{then}\nnext, on \
-             each machine, replace the binary and run: hsraft restart\n",
+             each machine, replace the binary and run: hsraft member restart\n",
             upgrade.feature_level
         )
     })?;
@@ -119,10 +121,10 @@ pub fn page(upgrade: &UpgradeStatus) -> String {
         ]);
     }
     let next = match upgrade.common_level {
-        None => "a member has not reported its version; find it with hsraft members and start it".to_owned(),
+        None => "a member has not reported its version; find it with hsraft member list and start it".to_owned(),
         Some(common) if upgrade.can_finalize => format!(
             "all members have supported feature level {common} for {}; when you no longer need to roll back, run: \
-             hsraft upgrade finalize (this cannot be undone)",
+             hsraft cluster upgrade finalize (this cannot be undone)",
             span(upgrade.common_for_secs * 1000)
         ),
         Some(_)
@@ -143,7 +145,7 @@ fn losses(upgrade: &UpgradeStatus) -> String {
         return String::new();
     }
     format!(
-        "Finalizing removes this access:\n  {}\nTo keep users in autogroup:admin: hsraft upgrade finalize --admins NAME,NAME\n",
+        "Finalizing removes this access:\n  {}\nTo keep users in autogroup:admin: hsraft cluster upgrade finalize --admins NAME,NAME\n",
         upgrade.losses.join("\n  ")
     )
 }
@@ -166,13 +168,16 @@ async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandConte
         }
         return Err(Problem::of(
             &codes::PROGRAM_TOO_OLD,
-            format!("{} still runs an older version; upgrade it first: hsraft upgrade status", older.join(", ")),
+            format!(
+                "{} still runs an older version; upgrade it first: hsraft cluster upgrade status",
+                older.join(", ")
+            ),
         ));
     }
     if !before.losses.is_empty() {
         ctx.output.warn(&before.losses);
         ctx.output.notice(&match admins.is_empty() {
-            true => "To keep users in autogroup:admin: hsraft upgrade finalize --admins NAME,NAME".to_owned(),
+            true => "To keep users in autogroup:admin: hsraft cluster upgrade finalize --admins NAME,NAME".to_owned(),
             false => format!("These users get the admin role and stay in autogroup:admin: {}", admins.join(", ")),
         });
     }

@@ -37,7 +37,7 @@ pub async fn warnings(member: &Client, served: &[String]) -> Vec<String> {
     let list: UrlList = member.get(PATH).await.unwrap_or_default();
     let warnings = list.unserved(served).map(|it| {
         format!(
-            "this configuration may cut off {} whose login server is {}; add that URL to cluster.extra_urls, or see: hsraft urls",
+            "this configuration may cut off {} whose login server is {}; add that URL to cluster.extra_urls, or see: hsraft cluster urls",
             counted(it.nodes, "node"), it.url
         )
     });

@@ -72,7 +72,7 @@ async fn compare(ctx: &CommandContext) -> Result<i32, Problem> {
     if !wrong.is_empty() {
         ctx.output.notice(&format!(
             "the state of {} differs from the majority, and the member will stop (exit code 40); to replace it, run \
-             hsraft token create --name {}, then on its machine: hsraft data set-aside, hsraft join … --replace {}",
+             hsraft member token create --name {}, then on its machine: hsraft member data set-aside, hsraft join … --replace {}",
             wrong.join(", "),
             wrong[0],
             wrong[0]

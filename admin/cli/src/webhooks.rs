@@ -20,11 +20,11 @@ use super::{
 #[derive(Debug, Subcommand)]
 pub enum WebhookCommand {
     /// List webhooks
-    #[command(alias = "ls", after_help = "Example:\n  hsraft webhooks list")]
+    #[command(alias = "ls", after_help = "Example:\n  hsraft cluster webhooks list")]
     List,
     /// Create a webhook; its signing secret is shown only once
     #[command(
-        after_help = "Example:\n  hsraft webhooks create https://hooks.example.com/tailnet --events nodeCreated,nodeNeedsApproval\n  hsraft webhooks create https://chat.example.com/robot --format dingtalk --secret-file robot.txt --events all"
+        after_help = "Example:\n  hsraft cluster webhooks create https://hooks.example.com/tailnet --events nodeCreated,nodeNeedsApproval\n  hsraft cluster webhooks create https://chat.example.com/robot --format dingtalk --secret-file robot.txt --events all"
     )]
     Create {
         /// URL that receives the events
@@ -54,13 +54,13 @@ pub enum WebhookCommand {
         min_severity: Option<String>,
     },
     /// Send a test event from this member and show the response
-    #[command(after_help = "Example:\n  hsraft webhooks test 0a1b2c3d")]
+    #[command(after_help = "Example:\n  hsraft cluster webhooks test 0a1b2c3d")]
     Test {
         /// Id of the webhook, as shown by `webhooks list`
         id: String,
     },
     /// Delete a webhook
-    #[command(alias = "del", after_help = "Example:\n  hsraft webhooks delete 0a1b2c3d")]
+    #[command(alias = "del", after_help = "Example:\n  hsraft cluster webhooks delete 0a1b2c3d")]
     Delete {
         /// Id of the webhook, as shown by `webhooks list`
         id: String,
@@ -106,9 +106,9 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
             ctx.output.show_native(&new, || match new.secret.as_str() {
                 "" if events.is_empty() => format!(
                     "Webhook {id} created, without events for findings, offline nodes and expiring keys (--events all includes \
-                     them). Test it with: hsraft webhooks test {id}\n"
+                     them). Test it with: hsraft cluster webhooks test {id}\n"
                 ),
-                "" => format!("Webhook {id} created. Test it with: hsraft webhooks test {id}\n"),
+                "" => format!("Webhook {id} created. Test it with: hsraft cluster webhooks test {id}\n"),
                 secret => format!("Webhook {id} created. Its secret, shown only once:\n{secret}\n"),
             })
         }

@@ -1,6 +1,7 @@
 //! Commands and flags of released versions stay: scripts use them.
 
 use clap::Command;
+use cli::old_syntax::accept_old_syntax;
 
 /// Each command with its flags; `*` has those of every command. A release adds a file.
 const RELEASED: &[&str] = &[
@@ -18,7 +19,9 @@ fn released_commands_and_flags_stay() {
     for (common, commands) in RELEASED.iter().map(|text| text.split_once('\n').unwrap()) {
         assert!(commands.lines().count() > 100, "the list is cut off");
         for (path, flags) in commands.lines().map(|line| line.split_once(" :").unwrap()) {
-            let mut words = path.split(' ').filter(|word| *word != "hsraft");
+            let words = ["hsraft"].into_iter().chain(path.split(' ').filter(|word| *word != "hsraft"));
+            let words = accept_old_syntax(words.map(Into::into).collect());
+            let mut words = words.iter().skip(1);
             let Some(command) = words.try_fold(&program, |command, word| command.find_subcommand(word)) else {
                 missing.push(path.to_owned());
                 continue;

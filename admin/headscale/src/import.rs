@@ -88,7 +88,7 @@ pub async fn import_rows(
             return problem;
         }
         let hint = "at its current feature level, the cluster accepts fewer tag names than Headscale; run hsraft \
-                    upgrade finalize, then import again";
+                    cluster upgrade finalize, then import again";
         Problem::of(problem.code(), format!("{problem}; {hint}"))
     })?;
     Ok(outcome)

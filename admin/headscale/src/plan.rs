@@ -190,7 +190,7 @@ fn headscale_policy(
                     None => {
                         "the policy in the database is not imported, because Headscale ignores it when policy.mode is \
                          file; no policy file was found, so every node could reach every other node; if Headscale used \
-                         a policy file, specify it: hsraft import --policy FILE"
+                         a policy file, specify it: hsraft migrate import --policy FILE"
                             .to_owned()
                     }
                 });
@@ -254,7 +254,7 @@ fn check_edition(text: &str, tailnet: &Tailnet, feature_level: u32) -> Result<()
     Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(tailnet)).map_err(|why| {
         let message = format!(
             "nothing was imported, because the cluster rejects the policy at its feature level: {why}; run hsraft \
-             upgrade finalize, then import again"
+             cluster upgrade finalize, then import again"
         );
         Problem::of(&codes::POLICY_REJECTED, message)
     })
@@ -263,7 +263,7 @@ fn check_edition(text: &str, tailnet: &Tailnet, feature_level: u32) -> Result<()
 pub(crate) fn invalid(why: impl std::fmt::Display) -> Problem {
     let message = format!(
         "nothing was imported, because the policy is invalid: {why}; correct it in Headscale first, or import with a \
-         corrected copy: hsraft import --policy FILE"
+         corrected copy: hsraft migrate import --policy FILE"
     );
     Problem::of(&codes::POLICY_REJECTED, message)
 }

@@ -18,20 +18,29 @@ use crate::{
 /// A relay host renews its certificate earlier than this.
 const RELAY_CERTIFICATE_MARGIN: Duration = Duration::from_secs(90 * 86_400);
 
-/// None of them affects the verdict. The time that this takes grows with the nodes.
+/// None of them affects the verdict.
 pub fn all(state: &State, view: &RaftView) -> Vec<Finding> {
+    [of_streams(state, view), of_state(state, view.now)].concat()
+}
+
+/// Those that can begin without a change of the state.
+pub fn of_streams(state: &State, view: &RaftView) -> Vec<Finding> {
     let duplicated = view.duplicated_nodes().into_iter().filter_map(|id| state.node(id));
-    let found = (duplicated.map(|node| findings::node_duplicated(&node.given_name, node.id)))
-        .chain(relays(state, view.now))
+    let duplicated = duplicated.map(|node| findings::node_duplicated(&node.given_name, node.id));
+    findings::first_few(duplicated.chain(delivery::finding(state, view)))
+}
+
+/// This reads every node several times.
+pub fn of_state(state: &State, now: Timestamp) -> Vec<Finding> {
+    let found = relays(state, now)
         .chain(urls(state))
-        .chain(delivery::finding(state, view))
-        .chain(users::all(state, view.now))
+        .chain(users::all(state, now))
         .chain(lock::all(state))
         .chain(capacity(state))
         .chain(unserved_services(state))
         .chain(apps(state))
         .chain(routes(state))
-        .chain(state.nodes().values().flat_map(|node| nodes::for_status(state, node, view.now)))
+        .chain(state.nodes().values().flat_map(|node| nodes::for_status(state, node, now)))
         .chain(dns(state))
         .chain(names_off_pattern(state))
         .chain(policies::all(state));
@@ -141,7 +150,6 @@ fn routes(state: &State) -> Vec<Finding> {
     unserved.map(|(route, nodes)| findings::route_unserved(route, names(nodes))).chain(no_exit).collect()
 }
 
-/// Aliases without an answer, and names that hide a node.
 /// `node.tagged_name_pattern`, which must match the whole name.
 pub fn name_pattern(text: &str) -> Result<regex_lite::Regex, regex_lite::Error> {
     let build = |text: &str| regex_lite::RegexBuilder::new(text).size_limit(NAME_PATTERN_BYTES_MAX).build();
@@ -160,6 +168,7 @@ fn names_off_pattern(state: &State) -> Option<Finding> {
     (!names.is_empty()).then(|| findings::node_names_off_pattern(names.len(), Vec::from_iter(shown).join(", ")))
 }
 
+/// Aliases without an answer, and names that hide a node.
 fn dns(state: &State) -> Vec<Finding> {
     let names = DnsNames::of(state.settings());
     let no_target = |alias: &String| {

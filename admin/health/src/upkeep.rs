@@ -102,7 +102,7 @@ fn is_late(from: u64, until: u64, now: Timestamp) -> bool {
     until.saturating_sub(now.0) < until.saturating_sub(from) / EXPIRY_WARN_FRACTION
 }
 
-/// What `hsraft cert status` shows too.
+/// What `hsraft cluster cert status` shows too.
 pub fn certificates(state: &State, view: &RaftView) -> Vec<Finding> {
     let (mut found, now) = (Vec::new(), view.now);
     for (id, report) in BTreeMap::from_iter(view.reports()) {

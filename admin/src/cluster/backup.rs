@@ -51,7 +51,7 @@ pub(crate) async fn confirm_key(
     match api.backend.confirm_recovery_key(&message.key, api.proposer(&caller)).await?? {
         true => Ok(Reply(Empty {})),
         false => Err(ApiError::invalid(
-            "this is not the current recovery key: check it for typos, or create a new one with: hsraft recovery-key \
+            "this is not the current recovery key: check it for typos, or create a new one with: hsraft key recovery \
              create",
         )),
     }

@@ -186,5 +186,5 @@ pub(crate) fn find(state: &State, text: &str) -> Result<MemberId, ApiError> {
         .find(|member| member.name == text)
         .or_else(by_id)
         .map(|member| member.id)
-        .ok_or_else(|| ApiError::not_found(format!("member not found: {text:?}; see: hsraft members")))
+        .ok_or_else(|| ApiError::not_found(format!("member not found: {text:?}; see: hsraft member list")))
 }

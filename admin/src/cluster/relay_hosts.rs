@@ -50,7 +50,7 @@ pub(crate) async fn create(
     .map_err(|error| match error.hsr() == &codes::TAKEN {
         true => error.saying(format!(
             "a member or relay host is named {name:?} already; choose another name, or, to move that relay host to \
-             another machine or address, first run: hsraft relays delete {name}"
+             another machine or address, first run: hsraft cluster relays delete {name}"
         )),
         false => error,
     })?;
@@ -72,7 +72,7 @@ pub(crate) async fn delete(
     Path(name): Path<String>,
 ) -> Result<Reply<Empty>, ApiError> {
     if name.contains(api::secrets::RELAY_TOKEN) && name.len() > 64 {
-        return Err(ApiError::invalid("specify the relay host's name, not its token; see: hsraft relays list"));
+        return Err(ApiError::invalid("specify the relay host's name, not its token; see: hsraft cluster relays list"));
     }
     api.propose(&caller, Command::DeleteRelayHost { name }).await?;
     Ok(Reply(Empty {}))

@@ -1,4 +1,4 @@
-//! `/api/v1/cluster/relays`: what clients dial, for `hsraft check`.
+//! `/api/v1/cluster/relays`: what clients dial, for `hsraft member check`.
 
 use api::cluster::{RelayList, RelayNode};
 use axum::Json as Reply;

@@ -128,7 +128,7 @@ fn stored_secret(api: &Api, id: &str) -> Result<String, ApiError> {
 }
 
 fn find<'a>(state: &'a State, id: &str) -> Result<&'a std::sync::Arc<Webhook>, ApiError> {
-    let missing = || ApiError::not_found(format!("there is no webhook {id:?}; see: hsraft webhooks list"));
+    let missing = || ApiError::not_found(format!("there is no webhook {id:?}; see: hsraft cluster webhooks list"));
     state.webhooks().get(id).ok_or_else(missing)
 }
 

@@ -154,7 +154,7 @@ impl TokenFault {
 /// `tailscale up` prints the JSON of the reply as it is, so values stand in single quotes, which need no escape.
 impl fmt::Display for TokenFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const COMPARE: &str = "compare it with: hsraft federated-identities list";
+        const COMPARE: &str = "compare it with: hsraft oauth-clients federated list";
         match self {
             TokenFault::Malformed(why) => write!(f, "the ID token is invalid: {why}"),
             TokenFault::Unsigned => write!(f, "the ID token is not signed; use the token as the issuer provides it"),

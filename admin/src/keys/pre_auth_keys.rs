@@ -120,7 +120,7 @@ pub(crate) async fn create(
         return Err(ApiError::invalid("the expiration is in the past"));
     }
     if request.preauthorized == Some(false) && !state.has(Feature::KeyCreators) {
-        return Err(ApiError::invalid("preauthorized: false is supported only after hsraft upgrade finalize"));
+        return Err(ApiError::invalid("preauthorized: false is supported only after hsraft cluster upgrade finalize"));
     }
     if request.preauthorized == Some(true) {
         check_may_preauthorize(&caller, user)?;

@@ -79,7 +79,7 @@ pub(crate) async fn decide(api: &Api, caller: &Caller, id: &str, yes: bool) -> R
     let id = id.trim().rsplit('/').next().unwrap_or_default();
     let state = api.current().await?;
     let Some(check) = state.ssh_check(id) else {
-        return Err(ApiError::not_found("there is no pending connection with that id; see: hsraft ssh list"));
+        return Err(ApiError::not_found("there is no pending connection with that id; see: hsraft auth ssh list"));
     };
     let (id, by) = (check.id.clone(), caller.by.clone());
     let command = match yes {

@@ -165,7 +165,7 @@ impl ExchangeFault {
         let unavailable = |why| TokenError::Refused(StatusCode::SERVICE_UNAVAILABLE, "temporarily_unavailable", why);
         match self {
             ExchangeFault::UnknownIdentity => TokenError::invalid_client(
-                "no federated identity has this client id; see: hsraft federated-identities list",
+                "no federated identity has this client id; see: hsraft oauth-clients federated list",
             ),
             ExchangeFault::Unconfirmed => unavailable(
                 "this member knows no federated identity with this client id, and cannot ask the leader now; check \

@@ -134,7 +134,9 @@ pub(crate) fn judge_with_size(text: &str, state: &State) -> Result<(ParsedPolicy
     let edition = state.policy_edition();
     if edition < PolicyEdition::default() {
         let taken = ::policy::Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(&tailnet));
-        taken.map_err(|error| ApiError::invalid(format!("{error}; it becomes valid after hsraft upgrade finalize")))?;
+        taken.map_err(|error| {
+            ApiError::invalid(format!("{error}; it becomes valid after hsraft cluster upgrade finalize"))
+        })?;
     }
     Ok((parsed, size))
 }

@@ -213,7 +213,7 @@ async fn before_the_upgrade_is_finalized_every_route_says_so() {
     {
         messages.push(refusal(&sample, "", method, path, json!({}), status).await);
     }
-    assert!(messages.iter().all(|message| message.contains("hsraft upgrade finalize")), "{messages:#?}");
+    assert!(messages.iter().all(|message| message.contains("hsraft cluster upgrade finalize")), "{messages:#?}");
 }
 
 #[tokio::test]

@@ -23,7 +23,8 @@ pub async fn list(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Settin
             if setting.value(&Settings::default()).as_ref() == Some(&value) { "default" } else { "initial" };
         let (origin, changed_at) = origins.get(setting.field).cloned().unwrap_or((unchanged.into(), None));
         let file_differs = differences.iter().any(|name| values::key_of(name) == values::key_of(setting.key));
-        Some(SettingValue { key: setting.key.into(), value, origin, changed_at, file_differs })
+        let group = setting.key.rsplit_once('.').map_or(setting.key, |(section, _)| section).to_owned();
+        Some(SettingValue { key: setting.key.into(), value, origin, changed_at, file_differs, secret: false, group })
     });
     let mut options = api.options.member_options.list(&state);
     let has_options = !state.settings().options.is_empty();

@@ -31,6 +31,8 @@ pub struct Finding {
     pub text: String,
     /// By language: `zh`.
     pub translations: BTreeMap<String, FindingText>,
+    /// The page of the manual that explains it, such as `cluster/tls.md`, perhaps with a section.
+    pub manual: String,
 }
 
 /// The texts of a finding in another language.
@@ -66,6 +68,7 @@ impl Finding {
             summary: english.summary,
             text: english.text,
             translations: [(CHINESE.to_owned(), chinese)].into(),
+            manual: finding.kind().map(FindingKind::section).unwrap_or_default().to_owned(),
         }
     }
 

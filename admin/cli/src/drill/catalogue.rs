@@ -144,7 +144,7 @@ pub const DRILLS: &[Drill] = &[
                      from the old CA.",
         does: "rotates the CA, and waits until every member uses a new certificate and the connections that use the \
                old certificates are closed",
-        heals: "no fault is injected; if the rotation does not finish, check hsraft cert status. Existing join tokens \
+        heals: "no fault is injected; if the rotation does not finish, check hsraft cluster cert status. Existing join tokens \
                 become invalid",
         blast_radius: "the connections between all members",
         cadence: "twice a year",

@@ -42,7 +42,7 @@ pub async fn renew(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
 pub async fn rotate(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     let before: CertificateStatus = run.stage.api.get("/api/v1/cluster/certificates").await?;
     if before.rotation.is_some() {
-        return Err(Abort::Failed("a CA rotation is already in progress; see: hsraft cert status".into()));
+        return Err(Abort::Failed("a CA rotation is already in progress; see: hsraft cluster cert status".into()));
     }
     let old: Vec<String> = before.authorities.iter().map(|one| one.fingerprint.clone()).collect();
     let since = run.log.now();

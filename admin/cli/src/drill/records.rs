@@ -38,7 +38,8 @@ impl Records {
     /// By id; without one, the last.
     pub fn find(&self, id: Option<&str>) -> Result<Report, Problem> {
         let none = || {
-            let text = format!("there is no report in {}; run a drill first: hsraft drill run NAME", self.0.display());
+            let text =
+                format!("there is no report in {}; run a drill first: hsraft cluster drill run NAME", self.0.display());
             Problem::of(&codes::DRILL_RECORD_NONE, text)
         };
         let Some(id) = id else { return self.all()?.pop().ok_or_else(none) };

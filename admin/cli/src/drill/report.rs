@@ -208,7 +208,7 @@ pub fn findings(measured: &Measures, aborted: Option<&str>, floor: bool) -> Vec<
     }
     match measured.integrity.state_hash_equal {
         Some(false) => {
-            add("critical", "the members have different states: hsraft members shows which one differs".into())
+            add("critical", "the members have different states: hsraft member list shows which one differs".into())
         }
         None => add(
             "minor",

@@ -128,7 +128,7 @@ impl Layout {
              \n\
              cluster:\n  name: {name}\n  data_dir: {data}\n  client_url: {url}\n  \
              peer_listen_addr: 127.0.0.1:{peer_port}\n  peer_advertise_addr: 127.0.0.1:{peer_port}\n  timing: lan\n  \
-             # Drills may inject faults into this member: hsraft drill list\n  drills: true\n  \
+             # Drills may inject faults into this member: hsraft cluster drill list\n  drills: true\n  \
              # A lab cluster must also start on slow machines.\n  timing_check: warn\n  \
              derp_listen_addr: 127.0.0.1:{derp_port}\n  derp_host_name: 127.0.0.1\n  derp_port: {derp_port}\n  \
              derp_stun_port: {stun_port}\n  \

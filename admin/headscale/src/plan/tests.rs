@@ -252,7 +252,7 @@ fn a_policy_that_needs_a_higher_feature_level_is_refused() {
         plan(database, &ImportOptions { target, now: NOW, ..ImportOptions::default() })
     };
     for level in [0, Feature::ThirdPolicyEdition.level() - 1] {
-        assert!(planned_at(level).unwrap_err().to_string().contains("hsraft upgrade finalize"));
+        assert!(planned_at(level).unwrap_err().to_string().contains("hsraft cluster upgrade finalize"));
     }
     planned_at(Feature::ThirdPolicyEdition.level()).unwrap();
 }

@@ -96,13 +96,13 @@ pub(crate) async fn create(
         _ => {
             return Err(ApiError::invalid(
                 "providerType must be empty or slack, whose format some other services accept too; for WeCom, DingTalk \
-                 and Feishu, run: hsraft webhooks create",
+                 and Feishu, run: hsraft cluster webhooks create",
             ));
         }
     };
     let format = choose_format(&parse_url(&url)?, format)?;
     if without_credentials(&url) != url {
-        let why = "the credentials in endpointUrl could not be read back; remove them, or run: hsraft webhooks create";
+        let why = "the credentials in endpointUrl could not be read back; remove them, or run: hsraft cluster webhooks create";
         return Err(ApiError::invalid(why));
     }
     check_subscriptions(&events, &*api.current().await?)?;

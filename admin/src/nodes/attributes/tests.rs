@@ -108,7 +108,10 @@ async fn before_the_upgrade_is_finalized_attributes_can_only_be_read() {
     assert_eq!(list(&sample, "", 1).await["expiries"], json!({}));
     for method in ["POST", "DELETE"] {
         let (status, reply) = sample.ask("", method, &path(1, "custom:a"), json!({ "value": 1 })).await;
-        assert!(status == 409 && reply["message"].as_str().unwrap().contains("hsraft upgrade finalize"), "{reply}");
+        assert!(
+            status == 409 && reply["message"].as_str().unwrap().contains("hsraft cluster upgrade finalize"),
+            "{reply}"
+        );
     }
 }
 
