@@ -21,6 +21,7 @@ pub(crate) fn routes() -> Router<Api> {
         .route("/console/", get(files::show))
         .route("/console/{file}", get(files::show))
         .route("/console/assets/{file}", get(files::show))
+        .route("/console/manual/{*file}", get(files::show))
         .route("/favicon.ico", get(files::icon))
         .merge(route::router("", session::ROUTES))
 }

@@ -29,6 +29,7 @@
   const minOfflineSecs = $derived(hasOutages ? Math.round((minutes ?? 0) * 60) : 0);
   const line = $derived(
     command(
+      'cluster',
       'webhooks',
       'create',
       url.trim() || 'URL',

@@ -79,7 +79,7 @@
     old
       ? curl('PUT', `${session.serverUrl}${KEYS}/${old.id}`, wanted)
       : command(
-          ...(isFederated ? ['federated-identities', 'create', ...trustFlags] : ['oauth-clients', 'create']),
+          ...(isFederated ? ['oauth-clients', 'federated', 'create', ...trustFlags] : ['oauth-clients', 'create']),
           ...(wanted.scopes.length > 0 ? wanted.scopes : ['SCOPE']).flatMap((scope) => ['--scope', scope]),
           ...tags.flatMap((tag) => ['--tag', tag]),
           ...(wanted.description ? [`--description=${wanted.description}`] : []),

@@ -1011,6 +1011,10 @@ export interface Finding {
    */
   code: string;
   /**
+   * The page of the manual that explains it, such as `cluster/tls.md`, perhaps with a section.
+   */
+  manual: string;
+  /**
    * The name of the member that has failed. Absent if the finding is not about one member.
    */
   member: string | null;
@@ -2670,12 +2674,20 @@ export interface SettingValue {
    * Whether the files of the member that answers have another value.
    */
   fileDiffers: boolean;
+  /**
+   * Settings of one group are often valid only together.
+   */
+  group: string;
   key: string;
   /**
    * Who last changed it. Without a recorded change: `default`, `initial`, or `file` for a value that each member takes
    * from its own file.
    */
   origin: string;
+  /**
+   * Whether the value is never shown.
+   */
+  secret?: boolean;
   value: unknown;
 }
 

@@ -6,6 +6,7 @@ export const en = {
   code: 'en',
 
   common: {
+    noMatch: 'Nothing matches the search',
     cancel: 'Cancel',
     close: 'Close',
     save: 'Save',
@@ -83,6 +84,7 @@ export const en = {
     shortcuts: 'Keyboard shortcuts',
     signOut: 'Sign out',
     signedInAs: (name: string) => `Signed in as ${name}`,
+    manual: 'Manual',
     skip: 'Skip to content',
     waiting: (count: number) => `${count} waiting`,
     live: 'live',
@@ -486,6 +488,7 @@ export const en = {
   },
 
   keys: {
+    search: 'Search keys',
     title: 'Keys',
     preAuth: 'Pre-auth keys',
     preAuthHint: 'For adding machines without a login.',
@@ -649,6 +652,7 @@ export const en = {
   },
 
   routes: {
+    search: 'Search routes',
     title: 'Routes',
     intro:
       'Subnets that machines advertise. If several machines advertise the same subnet, one serves it, and another takes over if that one fails.',
@@ -919,7 +923,7 @@ export const en = {
     ongoing: (span: string) => `${span} so far`,
     none: 'Nothing was recorded in this period.',
     notRecorded: 'The history is recorded once the upgrade is finalized.',
-    omitted: (count: number) => `${count.toLocaleString('en')} earlier. To list them, run: hsraft history`,
+    omitted: (count: number) => `${count.toLocaleString('en')} earlier. To list them, run: hsraft cluster history`,
   },
   webhooks: {
     language: 'Language of the messages',
@@ -1080,7 +1084,7 @@ export const en = {
     download: 'Download backup',
     downloaded: (file: string) => `${file} saved`,
     noRecoveryKey:
-      'The cluster has no recovery key, so this backup can be restored only with a member’s sealing.key file. Run hsraft recovery-key create, then download the backup again.',
+      'The cluster has no recovery key, so this backup can be restored only with a member’s sealing.key file. Run hsraft key recovery create, then download the backup again.',
     certificates: 'Certificates',
     forClients: 'For clients',
     source: 'Source',

@@ -6,6 +6,7 @@ export const zh: Messages = {
   code: 'zh-CN',
 
   common: {
+    noMatch: '没有匹配的结果',
     cancel: '取消',
     close: '关闭',
     save: '保存',
@@ -117,6 +118,7 @@ export const zh: Messages = {
     shortcuts: '键盘快捷键',
     signOut: '退出登录',
     signedInAs: (name) => `当前登录：${name}`,
+    manual: '手册',
     skip: '跳到正文',
     waiting: (count) => `${n(count)} 项待处理`,
     live: '实时',
@@ -502,6 +504,7 @@ export const zh: Messages = {
   },
 
   keys: {
+    search: '搜索密钥',
     title: '密钥',
     preAuth: '预授权密钥',
     preAuthHint: '无需登录即可让设备加入。',
@@ -665,6 +668,7 @@ export const zh: Messages = {
   },
 
   routes: {
+    search: '搜索路由',
     title: '路由',
     intro: '设备通告的子网。同一子网可由多台设备通告：一台承载流量，发生故障时由下一台接替。',
     exitNodes: '出口节点',
@@ -931,7 +935,7 @@ export const zh: Messages = {
     ongoing: (span) => `已持续 ${span}`,
     none: '这段时间没有记录。',
     notRecorded: '完成升级后才会开始记录。',
-    omitted: (count) => `另有 ${n(count)} 条更早的记录，可运行 hsraft history 查看`,
+    omitted: (count) => `另有 ${n(count)} 条更早的记录，可运行 hsraft cluster history 查看`,
   },
   webhooks: {
     language: '消息语言',
@@ -1086,7 +1090,7 @@ export const zh: Messages = {
     download: '下载备份',
     downloaded: (file) => `已保存 ${file}`,
     noRecoveryKey:
-      '集群没有恢复密钥，因此该备份只能用成员的 sealing.key 文件恢复。请执行 hsraft recovery-key create，然后重新下载备份。',
+      '集群没有恢复密钥，因此该备份只能用成员的 sealing.key 文件恢复。请执行 hsraft key recovery create，然后重新下载备份。',
     certificates: '证书',
     forClients: '面向客户端',
     source: '来源',

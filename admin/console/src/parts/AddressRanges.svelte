@@ -5,7 +5,7 @@
   import { resource } from '../state/resource.svelte';
   import { client } from '../state/session.svelte';
   import Loading from './Loading.svelte';
-  import Paged from './Paged.svelte';
+  import Table from './Table.svelte';
 
   const t = $derived(lang.t);
   const found = resource(async () => {
@@ -16,7 +16,7 @@
     return [
       ...(overview?.pools ?? []).map(({ targets, ranges }) => ({ name: targets.join(', '), ranges, source: 'ipPool' })),
       ...users.map(({ user, ranges }) => ({ name: user, ranges, source: 'users set-ranges' })),
-    ];
+    ].map((row, index) => ({ ...row, id: String(index) }));
   }, ['policy', 'user']);
 </script>
 
@@ -30,22 +30,13 @@
             <p class="soft">{t.ranges.hint}</p>
           </div>
         </header>
-        <Paged rows={all}>
-          {#snippet children(rows)}
-            <table class="list">
-              <thead><tr><th>{t.common.name}</th><th>{t.machines.address}</th><th>{t.ranges.source}</th></tr></thead>
-              <tbody>
-                {#each rows as { name, ranges, source }, index (index)}
-                  <tr>
-                    <td><bdi>{name}</bdi></td><td class="mono">{ranges.join(', ')}</td><td class="mono soft">
-                      {source}
-                    </td>
-                  </tr>
-                {/each}
-              </tbody>
-            </table>
+        <Table rows={all} columns={[t.common.name, t.machines.address, t.ranges.source]} key={({ id }) => id}>
+          {#snippet cells({ name, ranges, source })}
+            <td><bdi>{name}</bdi></td><td class="mono">{ranges.join(', ')}</td><td class="mono soft">
+              {source}
+            </td>
           {/snippet}
-        </Paged>
+        </Table>
       </section>
     {/if}
   {/snippet}

@@ -20,6 +20,6 @@
 <Command text="install -d -m 750 -o hsraft -g hsraft {FOLDER}" title={t.cluster.backupFolder} />
 <!-- Without `cluster:`, which the file has already and must not have twice. -->
 <Command text="  backup_dir: {FOLDER}" title={t.cluster.backupLine} />
-<Command text={command('restart')} title={t.cluster.backupRestart} />
-<Command text={command('recovery-key', 'create')} title={t.cluster.backupKey} />
+<Command text={command('member', 'restart')} title={t.cluster.backupRestart} />
+<Command text={command('key', 'recovery', 'create')} title={t.cluster.backupKey} />
 <p class="soft">{t.cluster.backupOthers}</p>

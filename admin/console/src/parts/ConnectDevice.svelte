@@ -6,6 +6,7 @@
   import { clock } from '../state/clock.svelte';
   import { session } from '../state/session.svelte';
   import { quote } from '../text/commands';
+  import { upLine } from '../text/up';
   import Command from './Command.svelte';
   import Deed from './Deed.svelte';
 
@@ -23,10 +24,9 @@
   let system = $state(AGENTS.find(([pattern]) => pattern.test(navigator.userAgent))?.[1] ?? 'windows');
   let key = $state('');
 
-  const up = $derived(`up ${quote(`--login-server=${server}`)} --auth-key=${key}`);
   const desktops = $derived({
-    windows: { text: g.mine.windows, line: `tailscale ${up}` },
-    mac: { text: g.mine.mac, line: `/Applications/Tailscale.app/Contents/MacOS/Tailscale ${up}` },
+    windows: { text: g.mine.windows, line: upLine({ system: 'windows', server, key }) },
+    mac: { text: g.mine.mac, line: upLine({ system: 'macos', server, key }) },
     linux: {
       text: g.mine.linux,
       line: `curl -fsSL ${quote(`${server}/install.sh`)} | sudo sh -s -- --auth-key=${key}`,

@@ -86,7 +86,7 @@
       {/each}
       {#if permission !== 'allowed'}
         <p class="soft">{permission === 'off' ? t.drill.off : t.drill.notFromHere}</p>
-        {#if permission === 'not-from-here'}<Command text={command('drill', 'run', NAMES.crash)} />{/if}
+        {#if permission === 'not-from-here'}<Command text={command('cluster', 'drill', 'run', NAMES.crash)} />{/if}
       {/if}
     {/if}
 
@@ -151,7 +151,7 @@
       return Promise.resolve();
     }}
     onclose={() => (asking = null)}
-    command={command('drill', 'run', NAMES[kind])}
+    command={command('cluster', 'drill', 'run', NAMES[kind])}
   >
     <p>{t.drill[texts[kind]]} {t.drill.runText}</p>
     {#if !isWell}<p class="warn">{t.drill.notWell}</p>{/if}

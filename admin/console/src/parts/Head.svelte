@@ -2,8 +2,10 @@
   import { lang } from '../i18n/index.svelte';
   import { clock } from '../state/clock.svelte';
   import { cluster } from '../state/cluster.svelte';
+  import { router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
   import { span } from '../text/format';
+  import { manualUrl, SCREENS } from '../text/manual';
   import { headline } from '../text/verdict';
   import Menu from './Menu.svelte';
   import Health from './Health.svelte';
@@ -40,6 +42,7 @@
   <a class="mark" href="#/">hsraft</a>
   <Navigation />
   <span class="tag role" title={t.roles.texts[session.may.role]}>{t.roles.names[session.may.role]}</span>
+  <a class="manual" href={manualUrl(t.code, SCREENS[router.route.section])} target="_blank">{t.frame.manual}</a>
   <Menu />
   {#if session.may.read('cluster')}
     <div class="status" role="status">
@@ -78,8 +81,8 @@
 <style>
   header {
     display: grid;
-    grid-template-columns: auto minmax(0, 1fr) auto auto;
-    grid-template-areas: 'mark status role menu' 'nav nav nav nav';
+    grid-template-columns: auto minmax(0, 1fr) auto auto auto;
+    grid-template-areas: 'mark status role manual menu' 'nav nav nav nav nav';
     align-items: center;
     gap: 0 1rem;
     padding: 0.25rem 0.5rem 0 1.25rem;
@@ -120,6 +123,10 @@
     grid-area: role;
   }
 
+  .manual {
+    grid-area: manual;
+  }
+
   header :global(.menu) {
     grid-area: menu;
   }
@@ -138,8 +145,8 @@
 
   @media (max-width: 700px) {
     header {
-      grid-template-areas: 'status role menu' 'nav nav nav';
-      grid-template-columns: minmax(0, 1fr) auto auto;
+      grid-template-areas: 'status role manual menu' 'nav nav nav nav';
+      grid-template-columns: minmax(0, 1fr) auto auto auto;
       gap: 0 0.4rem;
       padding-inline-start: 0.75rem;
     }

@@ -7,6 +7,7 @@
   import { client, session } from '../state/session.svelte';
   import { claimLines } from '../text/claims';
   import { command } from '../text/commands';
+  import { matches } from '../text/search';
   import Command from './Command.svelte';
   import Creator from './Creator.svelte';
   import Deed from './Deed.svelte';
@@ -17,7 +18,11 @@
   import Table from './Table.svelte';
 
   /** The OAuth clients, or the federated identities. */
-  let { showsOld, isFederated = false }: { showsOld: boolean; isFederated?: boolean } = $props();
+  let {
+    showsOld,
+    search,
+    isFederated = false,
+  }: { showsOld: boolean; search: string; isFederated?: boolean } = $props();
   const t = $derived(lang.t);
   const may = $derived(session.may);
   const found = resource(
@@ -64,9 +69,11 @@
   {/if}
   <Loading of={found}>
     {#snippet children(all)}
-      {@const keys = all.filter((key) => showsOld || !key.invalid).reverse()}
+      {@const keys = all
+        .filter((key) => (showsOld || !key.invalid) && matches(search, key.id, key.description))
+        .reverse()}
       {#if keys.length === 0}
-        <Empty title={isFederated ? t.federation.none : t.oauth.none} />
+        <Empty title={search ? t.common.noMatch : isFederated ? t.federation.none : t.oauth.none} />
       {:else}
         <Table
           rows={keys}

@@ -9,6 +9,7 @@
   import Field from './Field.svelte';
   import FormDialog from './FormDialog.svelte';
   import State from './State.svelte';
+  import Table from './Table.svelte';
 
   const PATH = '/api/v1/cluster/relay-hosts';
   const KINDS: Record<string, 'good' | 'bad'> = { up: 'good', down: 'bad' };
@@ -30,7 +31,7 @@
   async function remove(host: string) {
     await changes.send({ path: `${PATH}/${host}`, method: 'DELETE' });
     if (created?.name === host) created = null;
-    changes.tell({ text: t.actions.deleted(host), command: command('relays', 'delete', host) });
+    changes.tell({ text: t.actions.deleted(host), command: command('cluster', 'relays', 'delete', host) });
   }
 </script>
 
@@ -45,41 +46,30 @@
   {#if created && !hosts.some((host) => host.name === created?.name && host.address)}
     <div class="inner">
       <Command
-        text={command('relays', 'join', created.serverUrl, '--token', created.token)}
+        text={command('cluster', 'relays', 'join', created.serverUrl, '--token', created.token)}
         title={t.relayHosts.run}
         prominent
       />
     </div>
   {/if}
   {#if hosts.length > 0}
-    <table class="list">
-      <thead>
-        <tr>
-          <th>{t.common.name}</th><th>{t.relayHosts.address}</th><th>{t.machine.relay}</th><th>
-            <span class="hidden">{t.common.actions}</span>
-          </th>
-        </tr>
-      </thead>
-      <tbody>
-        {#each hosts as host (host.name)}
-          <tr>
-            <td>
-              <strong>{host.name}</strong>
-              <State kind={KINDS[host.state] ?? 'off'} text={t.relayHosts.states[host.state] ?? host.state} />
-            </td>
-            <td data-label={t.relayHosts.address} class="number">
-              {#if host.address}{host.address}, <bdi>{host.version}</bdi>{/if}
-            </td>
-            <td data-label={t.machine.relay} class="number">{t.cluster.relay(host.regionId, host.nodes)}</td>
-            <td class="does">
-              {#if isAdmin}<Deed isSmall label="{t.common.delete} {host.name}" onclick={() => (deleting = host.name)}>
-                  {t.common.delete}
-                </Deed>{/if}
-            </td>
-          </tr>
-        {/each}
-      </tbody>
-    </table>
+    <Table
+      rows={hosts}
+      columns={[t.common.name, t.relayHosts.address, t.machine.relay]}
+      key={({ name }) => name}
+      actions={(host) => [isAdmin && { label: t.common.delete, kind: 'danger', run: () => (deleting = host.name) }]}
+    >
+      {#snippet cells(host)}
+        <td>
+          <strong>{host.name}</strong>
+          <State kind={KINDS[host.state] ?? 'off'} text={t.relayHosts.states[host.state] ?? host.state} />
+        </td>
+        <td data-label={t.relayHosts.address} class="number">
+          {#if host.address}{host.address}, <bdi>{host.version}</bdi>{/if}
+        </td>
+        <td data-label={t.machine.relay} class="number">{t.cluster.relay(host.regionId, host.nodes)}</td>
+      {/snippet}
+    </Table>
   {/if}
 </section>
 
@@ -89,7 +79,7 @@
     submit={t.relayHosts.submit}
     action={create}
     onclose={() => (isAdding = false)}
-    command={command('relays', 'create', name.trim() || 'NAME')}
+    command={command('cluster', 'relays', 'create', name.trim() || 'NAME')}
   >
     <Field label={t.common.name}><input bind:value={name} required placeholder="shanghai" /></Field>
   </FormDialog>
@@ -100,7 +90,7 @@
     isDangerous
     action={() => remove(deleting)}
     onclose={() => (deleting = '')}
-    command={command('relays', 'delete', deleting)}
+    command={command('cluster', 'relays', 'delete', deleting)}
   >
     <p>{t.relayHosts.deleteText}</p>
   </FormDialog>

@@ -8,6 +8,7 @@
   import Command from './Command.svelte';
   import Loading from './Loading.svelte';
   import State from './State.svelte';
+  import Table from './Table.svelte';
 
   const SHOWN = 20;
   const t = $derived(lang.t);
@@ -26,7 +27,7 @@
       <div class="inner">
         <p><State kind={lock.enabled ? 'good' : 'off'} text={lock.enabled ? t.lock.enabled : t.lock.off} /></p>
         {#if !lock.allowed}
-          <Command title={t.lock.allow} text={command('lock', 'allow')} />
+          <Command title={t.lock.allow} text={command('nodes', 'lock', 'allow')} />
         {:else if !lock.enabled}
           <Command title={t.lock.init} text="tailscale lock init --gen-disablements 2 KEY1 KEY2 KEY3" />
         {:else if lock.signingNodes < 2}
@@ -39,28 +40,21 @@
           </div>
         {/each}
         {#if lock.nodes.length > SHOWN}
-          <Command title={t.common.andMore(lock.nodes.length - SHOWN)} text={command('lock', 'status')} />
+          <Command title={t.common.andMore(lock.nodes.length - SHOWN)} text={command('nodes', 'lock', 'status')} />
         {/if}
       </div>
       {#if lock.enabled}
-        <table class="list">
-          <thead>
-            <tr><th>{t.lock.holder}</th><th>{t.lock.key}</th><th>{t.lock.signed}</th></tr>
-          </thead>
-          <tbody>
-            {#each lock.keys as key (key.key)}
-              <tr>
-                <td>
-                  <bdi>
-                    {key.authKey === null ? key.nodes.join(', ') || t.lock.noHolder : t.lock.authKey(key.authKey)}
-                  </bdi>
-                </td>
-                <td data-label={t.lock.key}><code>{key.key}</code></td>
-                <td data-label={t.lock.signed} class="number">{key.signedNodes}</td>
-              </tr>
-            {/each}
-          </tbody>
-        </table>
+        <Table rows={lock.keys} columns={[t.lock.holder, t.lock.key, t.lock.signed]} key={({ key }) => key}>
+          {#snippet cells(key)}
+            <td>
+              <bdi>
+                {key.authKey === null ? key.nodes.join(', ') || t.lock.noHolder : t.lock.authKey(key.authKey)}
+              </bdi>
+            </td>
+            <td data-label={t.lock.key}><code>{key.key}</code></td>
+            <td data-label={t.lock.signed} class="number">{key.signedNodes}</td>
+          {/snippet}
+        </Table>
       {/if}
     {/snippet}
   </Loading>

@@ -46,7 +46,7 @@
     await changes.send({ path: `/api/v1/cluster/ssh-checks/${check.id}/${verb}`, method: 'POST', json: {} });
     changes.tell({
       text: isAllowed ? t.add.allowed : t.add.turnedAway(check.source),
-      command: command('ssh', verb, check.id),
+      command: command('auth', 'ssh', verb, check.id),
     });
     void found.read();
   }

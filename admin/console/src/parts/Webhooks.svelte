@@ -25,13 +25,13 @@
     // The member waits for the receiver; asking another one meanwhile would send the event twice.
     const request = { path: `${WEBHOOKS}/${id}/test`, method: 'POST', json: {}, slowAfter: 25_000 } as const;
     const { status } = await changes.send<Tried>(request);
-    changes.tell({ text: t.webhooks.tested(hostOf(url), status), command: command('webhooks', 'test', id) });
+    changes.tell({ text: t.webhooks.tested(hostOf(url), status), command: command('cluster', 'webhooks', 'test', id) });
   }
 
   async function remove({ id, url }: WebhookInfo) {
     await changes.send({ path: `${WEBHOOKS}/${id}`, method: 'DELETE' });
     if (created?.id === id) created = null;
-    changes.tell({ text: t.actions.deleted(hostOf(url)), command: command('webhooks', 'delete', id) });
+    changes.tell({ text: t.actions.deleted(hostOf(url)), command: command('cluster', 'webhooks', 'delete', id) });
   }
 </script>
 
@@ -100,7 +100,7 @@
     isDangerous
     action={() => remove(webhook)}
     onclose={() => (deleting = null)}
-    command={command('webhooks', 'delete', webhook.id)}
+    command={command('cluster', 'webhooks', 'delete', webhook.id)}
   >
     <p>{t.webhooks.deleteText}</p>
   </FormDialog>

@@ -26,7 +26,7 @@ export interface News {
 const GRACE = 3_000;
 /** With one address there is no other member to wait for. */
 const GRACE_ALONE = 1_500;
-/** By then the other members have noticed it too, if it is not just the way from this browser. */
+/** So long after another member has answered, it has noticed the silence too, if it is not just the way from this browser. */
 const SILENT_SHOWN = 5_000;
 /** Hidden tabs close their stream: browsers keep only six connections to a host. */
 const HIDDEN = 20_000;
@@ -55,6 +55,7 @@ class ClusterState {
   #stream: EventStream;
   #quorumTimer: ReturnType<typeof setTimeout> | undefined;
   #liveTimer: ReturnType<typeof setTimeout> | undefined;
+  #silentTimer: ReturnType<typeof setTimeout> | undefined;
   #poll: ReturnType<typeof setInterval> | undefined;
   #hiding: ReturnType<typeof setTimeout> | undefined;
   #lastMember = '';
@@ -167,6 +168,7 @@ class ClusterState {
     if (this.#lastMember && this.#lastMember !== status.me) this.switchedTo = status.me;
     this.#lastMember = status.me;
     if (this.silent === status.me) this.silent = '';
+    else if (this.silent) this.#silentTimer ??= setTimeout(() => (this.silent = ''), SILENT_SHOWN);
     const members = status.members.map(({ name, clientUrl }) => ({ name, url: clientUrl }));
     client.learn(members, location.origin);
     this.#tell({ topic: 'status' });
@@ -183,7 +185,8 @@ class ClusterState {
   #closed(isSilent: boolean): void {
     if (isSilent) {
       this.silent = this.#lastMember;
-      setTimeout(() => (this.silent = ''), SILENT_SHOWN);
+      clearTimeout(this.#silentTimer);
+      this.#silentTimer = undefined;
     }
     this.isLive = false;
     this.notLiveSince = clock.read();

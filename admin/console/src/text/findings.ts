@@ -9,8 +9,8 @@ export function textOf(t: Messages, finding: Finding): FindingText {
 
 /** The command of the recommended action, where there is exactly one. */
 export function commandOf({ code, subject }: Finding): string | undefined {
-  if (code === 'member_drained') return command('undrain', subject);
-  if (code === 'different_state' || code === 'old_copy') return command('token', 'create', '--name', subject);
+  if (code === 'member_drained') return command('member', 'undrain', subject);
+  if (code === 'different_state' || code === 'old_copy') return command('member', 'token', 'create', '--name', subject);
 }
 
 /** Every finding of a status. A member of an earlier version sends only English texts. */

@@ -6,12 +6,20 @@ export interface UpWish {
   system: System;
   server: string;
   key: string;
-  routes: string[];
-  exitNode: boolean;
-  acceptRoutes: boolean;
-  ssh: boolean;
-  hostname: string;
+  routes?: string[];
+  exitNode?: boolean;
+  acceptRoutes?: boolean;
+  ssh?: boolean;
+  hostname?: string;
 }
+
+const PROGRAMS: Record<System, string> = {
+  linux: 'sudo tailscale',
+  // The application puts no command on the path.
+  macos: '/Applications/Tailscale.app/Contents/MacOS/Tailscale',
+  windows: 'tailscale',
+  phone: 'tailscale',
+};
 
 /** The whole line that brings a machine in, for the shell of its system. */
 export function upLine(wish: UpWish): string {
@@ -20,15 +28,14 @@ export function upLine(wish: UpWish): string {
   const flags = [
     `--login-server=${wish.server}`,
     `--auth-key=${wish.key}`,
-    wish.routes.length > 0 && `--advertise-routes=${wish.routes.join(',')}`,
+    wish.routes?.length && `--advertise-routes=${wish.routes.join(',')}`,
     wish.exitNode && '--advertise-exit-node',
     // Elsewhere it is so anyway.
     wish.acceptRoutes && wish.system === 'linux' && '--accept-routes',
     wish.ssh && wish.system !== 'windows' && '--ssh',
     wish.hostname && `--hostname=${wish.hostname}`,
   ].filter((flag) => typeof flag === 'string' && flag !== '');
-  const program = wish.system === 'linux' ? 'sudo tailscale up' : 'tailscale up';
-  return [program, ...flags.map((flag) => word(String(flag)))].join(' ');
+  return [PROGRAMS[wish.system], 'up', ...flags.map((flag) => word(String(flag)))].join(' ');
 }
 
 /** A network such as `10.0.0.0/24`; the server reads it more strictly. */

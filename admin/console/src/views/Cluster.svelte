@@ -63,7 +63,7 @@
 
   async function lead(name: string) {
     await changes.send({ path: '/api/v1/cluster/transfer-leader', method: 'POST', json: { to: name } });
-    changes.tell({ text: t.cluster.leads(name), command: command('transfer-leader', '--to', name) });
+    changes.tell({ text: t.cluster.leads(name), command: command('member', 'transfer-leader', '--to', name) });
   }
 
   async function drain(member: MemberInfo, draining: boolean) {
@@ -114,12 +114,12 @@
     const content = Uint8Array.from(atob(data), (letter) => letter.charCodeAt(0));
     saveFile(file, new Blob([content], { type: 'application/octet-stream' }));
     const details = hasRecoveryKey ? [] : [t.cluster.noRecoveryKey];
-    changes.tell({ text: t.cluster.downloaded(file), details, command: command('snapshot', 'save') });
+    changes.tell({ text: t.cluster.downloaded(file), details, command: command('backup', 'save') });
   }
 
   async function finalize() {
     await changes.send({ path: '/api/v1/cluster/upgrade/finalize', method: 'POST', json: {} });
-    changes.tell({ text: t.cluster.finalized, command: command('upgrade', 'finalize') });
+    changes.tell({ text: t.cluster.finalized, command: command('cluster', 'upgrade', 'finalize') });
     void upgrade.read();
   }
 
@@ -330,7 +330,7 @@
     submit={t.cluster.lead}
     action={() => lead(name)}
     onclose={close}
-    command={command('transfer-leader', '--to', name)}
+    command={command('member', 'transfer-leader', '--to', name)}
   >
     <p>{t.cluster.leadText}</p>
   </FormDialog>
@@ -341,7 +341,7 @@
     submit={t.cluster.drain}
     action={() => drain(member, true)}
     onclose={close}
-    command={command('drain', member.name)}
+    command={command('member', 'drain', member.name)}
   >
     <p>{t.cluster.drainText}</p>
   </FormDialog>
@@ -365,7 +365,7 @@
     isDangerous
     action={finalize}
     onclose={close}
-    command={command('upgrade', 'finalize')}
+    command={command('cluster', 'upgrade', 'finalize')}
   >
     <p>{t.cluster.finalizeText}</p>
   </FormDialog>
@@ -377,7 +377,7 @@
     isReady={joinLine === ''}
     action={makeToken}
     onclose={close}
-    command={command('token', 'create', ...(newName.trim() ? ['--name', newName.trim()] : []))}
+    command={command('member', 'token', 'create', ...(newName.trim() ? ['--name', newName.trim()] : []))}
   >
     {#if joinLine}
       <p>{t.cluster.addText}</p>

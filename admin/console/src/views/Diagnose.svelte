@@ -99,7 +99,7 @@
     </section>
   {/if}
   <Command
-    text={command('diagnose', src || 'FROM', dst || 'TO', ...(proto ? ['--proto', proto] : []))}
+    text={command('nodes', 'diagnose', src || 'FROM', dst || 'TO', ...(proto ? ['--proto', proto] : []))}
     title={t.common.command}
   />
 </div>

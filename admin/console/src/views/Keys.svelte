@@ -10,8 +10,8 @@
   import Loading from '../parts/Loading.svelte';
   import Moment from '../parts/Moment.svelte';
   import OauthClients from '../parts/OauthClients.svelte';
-  import Paged from '../parts/Paged.svelte';
   import State from '../parts/State.svelte';
+  import Table from '../parts/Table.svelte';
   import { changes } from '../state/changes.svelte';
   import { clock } from '../state/clock.svelte';
   import { allUsers } from '../state/nodes';
@@ -19,6 +19,7 @@
   import { ROLE_OF_KEY, type KeyRole } from '../state/rights';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
+  import { matches } from '../text/search';
 
   const t = $derived(lang.t);
   const may = $derived(session.may);
@@ -33,6 +34,7 @@
   const users = resource(async () => (may.write('api_access_tokens') ? allUsers() : []), ['user']);
   const userOf = (key: ApiKey) => users.value?.find(({ name }) => name === key.user);
   let showsOld = $state(false);
+  let search = $state('');
 
   const isPast = (at: string | null) => at !== null && Date.parse(at) <= clock.now;
   const isGood = (key: PreAuthKey) => !isPast(key.expiration) && (key.reusable || !key.used);
@@ -113,6 +115,7 @@
 <div class="page">
   <header>
     <h1>{t.keys.title}</h1>
+    <input type="search" data-search bind:value={search} aria-label={t.keys.search} placeholder={t.keys.search} />
     <label class="tick"><input type="checkbox" bind:checked={showsOld} />{t.keys.showOld}</label>
   </header>
 
@@ -126,63 +129,52 @@
     </header>
     <Loading of={preAuth}>
       {#snippet children(all)}
-        {@const keys = newest(all).filter((key) => showsOld || isGood(key))}
+        {@const keys = newest(all).filter(
+          (key) =>
+            (showsOld || isGood(key)) && matches(search, key.key, key.description, key.user?.name, ...key.aclTags),
+        )}
         {#if keys.length === 0}
-          <Empty title={t.keys.noPreAuth} text={may.addMachines ? t.keys.noPreAuthNext : ''} />
+          <Empty
+            title={search ? t.common.noMatch : t.keys.noPreAuth}
+            text={may.addMachines && !search ? t.keys.noPreAuthNext : ''}
+          />
         {:else}
-          <Paged rows={keys}>
-            {#snippet children(rows)}
-              <table class="list">
-                <thead>
-                  <tr>
-                    <th>{t.common.name}</th><th>{t.keys.owner}</th><th>{t.keys.kind}</th><th>{t.keys.creator}</th><th>
-                      {t.keys.ends}
-                    </th><th>
-                      <span class="hidden">{t.common.actions}</span>
-                    </th>
-                  </tr>
-                </thead>
-                <tbody>
-                  {#each rows as key (key.id)}
-                    <tr>
-                      <td>
-                        <span class="mono">{key.key}</span>{#if key.description}<div class="soft">
-                            <bdi>{key.description}</bdi>
-                          </div>{/if}
-                      </td>
-                      <td data-label={t.keys.owner}>
-                        {#if key.aclTags.length > 0}{#each key.aclTags as tag (tag)}<span class="tag">
-                              <bdi>{tag}</bdi>
-                            </span>{' '}{/each}
-                        {:else}<bdi>{key.user?.name ?? ''}</bdi>{/if}
-                      </td>
-                      <td data-label={t.keys.kind}>
-                        {key.reusable ? t.keys.reusable : t.keys.once}{key.ephemeral ? `, ${t.keys.ephemeral}` : ''}
-                        <!-- Older members send no `preauthorized`; their keys always are. -->
-                        {#if key.preauthorized === false}<span class="tag" title={t.add.needsApproval}>
-                            {t.keys.needsApproval}
-                          </span>{/if}
-                      </td>
-                      <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
-                      <td data-label={t.keys.ends}>
-                        {#if isGood(key)}<Moment at={key.expiration} otherwise={t.common.never} />
-                        {:else}<State kind="off" text={isPast(key.expiration) ? t.keys.ended : t.keys.used} />{/if}
-                      </td>
-                      <td class="does">
-                        {#if isGood(key) && may.expirePreAuthKey(key)}<Deed
-                            isSmall
-                            onclick={() => endPreAuth(key)}
-                            label="{t.keys.end} {key.key}"
-                          >
-                            {t.keys.end}
-                          </Deed>{/if}
-                      </td>
-                    </tr>
-                  {/each}
-                </tbody>
-              </table>
+          <Table
+            rows={keys}
+            columns={[t.common.name, t.keys.owner, t.keys.kind, t.keys.creator, t.keys.ends]}
+            key={({ id }) => id}
+            name={({ key }) => key}
+            actions={(key) => [
+              isGood(key) &&
+                may.expirePreAuthKey(key) && { label: t.keys.end, kind: 'danger', run: () => endPreAuth(key) },
+            ]}
+          >
+            {#snippet cells(key)}
+              <td>
+                <span class="mono">{key.key}</span>{#if key.description}<div class="soft">
+                    <bdi>{key.description}</bdi>
+                  </div>{/if}
+              </td>
+              <td data-label={t.keys.owner}>
+                {#if key.aclTags.length > 0}{#each key.aclTags as tag (tag)}<span class="tag">
+                      <bdi>{tag}</bdi>
+                    </span>{' '}{/each}
+                {:else}<bdi>{key.user?.name ?? ''}</bdi>{/if}
+              </td>
+              <td data-label={t.keys.kind}>
+                {key.reusable ? t.keys.reusable : t.keys.once}{key.ephemeral ? `, ${t.keys.ephemeral}` : ''}
+                <!-- Older members send no `preauthorized`; their keys always are. -->
+                {#if key.preauthorized === false}<span class="tag" title={t.add.needsApproval}>
+                    {t.keys.needsApproval}
+                  </span>{/if}
+              </td>
+              <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
+              <td data-label={t.keys.ends}>
+                {#if isGood(key)}<Moment at={key.expiration} otherwise={t.common.never} />
+                {:else}<State kind="off" text={isPast(key.expiration) ? t.keys.ended : t.keys.used} />{/if}
+              </td>
             {/snippet}
-          </Paged>
+          </Table>
         {/if}
       {/snippet}
     </Loading>
@@ -207,67 +199,52 @@
         {#snippet children(all)}
           {@const keys = newest(all).filter(
             (key) =>
-              !['oauth_client', 'federated_identity'].includes(key.role) && (showsOld || !isPast(key.expiration)),
+              !['oauth_client', 'federated_identity'].includes(key.role) &&
+              (showsOld || !isPast(key.expiration)) &&
+              matches(search, key.prefix, key.description, key.user, key.person),
           )}
           {#if keys.length === 0}
-            <Empty title={t.keys.noApi} />
+            <Empty title={search ? t.common.noMatch : t.keys.noApi} />
           {:else}
-            <Paged rows={keys}>
-              {#snippet children(rows)}
-                <table class="list">
-                  <thead>
-                    <tr>
-                      <th>{t.common.name}</th><th>{t.keys.role}</th><th>{t.keys.creator}</th><th>
-                        {t.keys.lastUsed}
-                      </th><th>{t.keys.ends}</th><th>
-                        <span class="hidden">{t.common.actions}</span>
-                      </th>
-                    </tr>
-                  </thead>
-                  <tbody>
-                    {#each rows as key (key.id)}
-                      <tr>
-                        <td>
-                          <span class="mono">{key.prefix}</span>{#if key.person}<div class="soft">
-                              {t.keys.session(key.person)}
-                            </div>{:else if key.description}<div class="soft"><bdi>{key.description}</bdi></div>{/if}
-                        </td>
-                        <td data-label={t.keys.role}>
-                          {roleName(key.role)}
-                          {#if key.user}<bdi class="tag short" title={key.user}>{key.user}</bdi>{/if}
-                        </td>
-                        <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
-                        <td data-label={t.keys.lastUsed} class="soft">
-                          <Moment at={key.lastSeen} otherwise={t.machines.neverSeen} />
-                        </td>
-                        <td data-label={t.keys.ends}>
-                          {#if isPast(key.expiration)}<State kind="off" text={t.keys.ended} />{:else}<Moment
-                              at={key.expiration}
-                              otherwise={t.common.never}
-                            />{/if}
-                        </td>
-                        <td class="does">
-                          {#if !isPast(key.expiration) && may.expireApiKey(key, userOf(key))}<Deed
-                              isSmall
-                              onclick={() => endApi(key)}
-                              label="{t.keys.end} {key.prefix}"
-                            >
-                              {t.keys.end}
-                            </Deed>{/if}
-                        </td>
-                      </tr>
-                    {/each}
-                  </tbody>
-                </table>
+            <Table
+              rows={keys}
+              columns={[t.common.name, t.keys.role, t.keys.creator, t.keys.lastUsed, t.keys.ends]}
+              key={({ id }) => id}
+              name={({ prefix }) => prefix}
+              actions={(key) => [
+                !isPast(key.expiration) &&
+                  may.expireApiKey(key, userOf(key)) && { label: t.keys.end, kind: 'danger', run: () => endApi(key) },
+              ]}
+            >
+              {#snippet cells(key)}
+                <td>
+                  <span class="mono">{key.prefix}</span>{#if key.person}<div class="soft">
+                      {t.keys.session(key.person)}
+                    </div>{:else if key.description}<div class="soft"><bdi>{key.description}</bdi></div>{/if}
+                </td>
+                <td data-label={t.keys.role}>
+                  {roleName(key.role)}
+                  {#if key.user}<bdi class="tag short" title={key.user}>{key.user}</bdi>{/if}
+                </td>
+                <td data-label={t.keys.creator}><Creator of={key.createdBy} /></td>
+                <td data-label={t.keys.lastUsed} class="soft">
+                  <Moment at={key.lastSeen} otherwise={t.machines.neverSeen} />
+                </td>
+                <td data-label={t.keys.ends}>
+                  {#if isPast(key.expiration)}<State kind="off" text={t.keys.ended} />{:else}<Moment
+                      at={key.expiration}
+                      otherwise={t.common.never}
+                    />{/if}
+                </td>
               {/snippet}
-            </Paged>
+            </Table>
           {/if}
         {/snippet}
       </Loading>
     </section>
   {/if}
 
-  {#if may.read('oauth_keys')}<OauthClients {showsOld} /><OauthClients {showsOld} isFederated />{/if}
+  {#if may.read('oauth_keys')}<OauthClients {showsOld} {search} /><OauthClients {showsOld} {search} isFederated />{/if}
 </div>
 
 {#if ending}

@@ -1,42 +1,23 @@
 <script lang="ts">
   import { onMount, untrack } from 'svelte';
-  import type { NodeCounts, NodePage, NodeRow } from '../api/types';
+  import type { NodeCounts, NodeRow } from '../api/types';
   import { lang } from '../i18n/index.svelte';
   import Badges from '../parts/Badges.svelte';
   import Empty from '../parts/Empty.svelte';
+  import MachineFilters from '../parts/MachineFilters.svelte';
   import Moment from '../parts/Moment.svelte';
   import ProblemText from '../parts/ProblemText.svelte';
   import State from '../parts/State.svelte';
   import { changes } from '../state/changes.svelte';
   import { machineList as list } from '../state/machines.svelte';
-  import { NODES } from '../state/nodes';
-  import { resource } from '../state/resource.svelte';
   import { hashOf, router } from '../state/router.svelte';
-  import { client, session } from '../state/session.svelte';
+  import { session } from '../state/session.svelte';
   import { problemBadge, routeBadges } from '../text/badges';
-  import { saveFile, toCsv } from '../text/csv';
+  import { saveMachines } from '../text/machinesCsv';
 
   const t = $derived(lang.t);
   const filter = $derived(list.filter);
   const may = $derived(session.may);
-  const facets = resource(
-    async () => (await client.get<NodePage>(`${NODES}?limit=1&facets=true`)).facets,
-    ['node', 'user'],
-  );
-
-  // eslint-disable-next-line @typescript-eslint/no-useless-default-assignment -- older members omit it
-  function filters({ users, tags, systems, versions = [] }: NonNullable<NodePage['facets']>) {
-    const counted = (all: { id?: string; name: string; count: number }[]) =>
-      all.filter(({ name }) => name).map(({ id, name, count }) => ({ value: id ?? name, text: `${name} (${count})` }));
-    const spans = [1, 7, 30, 90].map((days) => ({ value: String(days * 86_400), text: t.machines.atLeastDays(days) }));
-    return [
-      { name: 'user', label: t.machines.filterUser, options: counted(users) },
-      { name: 'tag', label: t.machines.filterTag, options: counted(tags) },
-      { name: 'os', label: t.machines.filterSystem, options: counted(systems) },
-      { name: 'version', label: t.machines.filterVersion, options: counted(versions) },
-      { name: 'offlineFor', label: t.machines.filterOffline, options: spans },
-    ] as const;
-  }
 
   const narrow = window.matchMedia('(max-width: 700px)');
   let isNarrow = $state(narrow.matches);
@@ -182,37 +163,6 @@
       list.selected.clear();
     }
   }
-
-  async function save() {
-    const rows = (await list.all()).map((node) => [
-      node.id,
-      node.name,
-      node.user?.name ?? '',
-      node.tags.join(' '),
-      ...[0, 1].map((index) => node.addresses[index] ?? ''),
-      node.os,
-      node.clientVersion,
-      node.online ? 'online' : 'offline',
-      node.lastSeen ?? '',
-      node.expiry ?? '',
-      node.approvedRoutes.join(' '),
-    ]);
-    const head = [
-      'id',
-      'name',
-      'user',
-      'tags',
-      'address 1',
-      'address 2',
-      'system',
-      'tailscale',
-      'state',
-      'last seen',
-      'key ends',
-      'routes',
-    ];
-    saveFile('machines.csv', toCsv([head, ...rows]), 'text/csv');
-  }
 </script>
 
 <section class="machines">
@@ -233,19 +183,16 @@
         if (event.key === 'Escape') list.refine({ search: '' });
       }}
     />
-    {#if facets.value && may.seeOthers}
-      {#each filters(facets.value).filter(({ name, options }) => options.length > 0 || filter[name]) as { name, label, options } (name)}
-        <select
-          aria-label={label}
-          value={filter[name]}
-          onchange={(event) => list.refine({ [name]: event.currentTarget.value })}
-        >
-          <option value="">{label}: {t.machines.any}</option>
-          {#each options as { value, text } (value)}<option {value}>{text}</option>{/each}
-        </select>
-      {/each}
-    {/if}
-    <button type="button" class="export" onclick={() => save().catch((error) => changes.fail(error))}>
+    {#if may.seeOthers}<MachineFilters />{/if}
+    <button
+      type="button"
+      class="export"
+      onclick={() =>
+        list
+          .all()
+          .then(saveMachines)
+          .catch((error) => changes.fail(error))}
+    >
       {t.machines.export}
     </button>
     {#if may.addMachines}<a class="button main" href="#/add">{t.machines.add}</a>{/if}
@@ -472,10 +419,6 @@
     flex: 1 1 15rem;
   }
 
-  select {
-    max-width: 12rem;
-  }
-
   .under {
     display: flex;
     flex-wrap: wrap;
@@ -661,7 +604,6 @@
       padding-inline: 0.75rem;
     }
 
-    select,
     .export {
       display: none;
     }

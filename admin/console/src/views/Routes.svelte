@@ -13,6 +13,7 @@
   import { hashOf, router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
+  import { matches } from '../text/search';
 
   const t = $derived(lang.t);
   const routes = resource(
@@ -20,6 +21,7 @@
     ['node', 'presence'],
   );
   const isWaitingOnly = $derived(router.route.query.get('show') === 'waiting');
+  let search = $state('');
   const waits = (route: RouteInfo) => route.nodes.some((node) => node.offered && !node.approved);
 
   const overview = resource(policyOverview, ['policy', 'node', 'presence']);
@@ -69,6 +71,7 @@
 <div class="page">
   <header>
     <h1>{t.routes.title}</h1>
+    <input type="search" data-search bind:value={search} aria-label={t.routes.search} placeholder={t.routes.search} />
     <label class="tick">
       <input
         type="checkbox"
@@ -114,9 +117,13 @@
   <Loading of={routes}>
     {#snippet children(all)}
       {@const shown = all.filter(
-        (route) => waits(route) || (!isWaitingOnly && (showsLearned || appsOf(route).length === 0)),
+        (route) =>
+          (waits(route) || (!isWaitingOnly && (showsLearned || appsOf(route).length === 0))) &&
+          matches(search, route.prefix, ...route.nodes.map(({ name }) => name)),
       )}
-      {#if shown.length === 0}
+      {#if shown.length === 0 && search}
+        <section class="card"><Empty title={t.common.noMatch} /></section>
+      {:else if shown.length === 0}
         <section class="card">
           <Empty title={t.routes.empty} text={t.routes.emptyNext}>
             <Command text="tailscale set --advertise-routes=10.0.0.0/24" />

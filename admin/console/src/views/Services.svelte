@@ -8,12 +8,14 @@
   import Loading from '../parts/Loading.svelte';
   import Paged from '../parts/Paged.svelte';
   import ServiceCard from '../parts/ServiceCard.svelte';
+  import Table from '../parts/Table.svelte';
   import { changes } from '../state/changes.svelte';
   import { resource } from '../state/resource.svelte';
   import { router } from '../state/router.svelte';
   import { definitionPath, SERVICES } from '../state/services';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
+  import { matches } from '../text/search';
 
   interface Dialog {
     action: 'edit' | 'rebalance' | 'delete';
@@ -30,9 +32,8 @@
   const search = $derived(router.route.query.get('search') ?? '');
   let dialog = $state.raw<Dialog | null>(null);
 
-  function matches({ name, displayName, comment, tags, addresses, hosts }: ServiceDetails): boolean {
-    const fields = [name, displayName, comment, ...tags, ...addresses, ...hosts.map((host) => host.name)];
-    return fields.some((field) => field.toLowerCase().includes(search.trim().toLowerCase()));
+  function fits({ name, displayName, comment, tags, addresses, hosts }: ServiceDetails): boolean {
+    return matches(search, name, displayName, comment, ...tags, ...addresses, ...hosts.map((host) => host.name));
   }
 
   async function rebalance(name: string) {
@@ -62,35 +63,23 @@
   <p class="soft">{t.services.intro}</p>
   <Loading of={found}>
     {#snippet children({ services, offers })}
-      {@const shown = services.filter(matches)}
+      {@const shown = services.filter(fits)}
       {#if offers.length > 0}
         <section class="card">
           <header><h2>{t.services.offers}</h2></header>
-          <Paged rows={offers}>
-            {#snippet children(rows)}
-              <table class="list">
-                <tbody>
-                  {#each rows as offer (offer.name)}
-                    <tr>
-                      <td class="mono">{offer.name}</td>
-                      <td><bdi>{offer.nodes.join(t.common.comma)}</bdi></td>
-                      <td class="does">
-                        {#if mayWrite}
-                          <Deed
-                            isSmall
-                            label="{t.common.create} {offer.name}"
-                            onclick={() => (dialog = { action: 'edit', offer })}
-                          >
-                            {t.common.create}…
-                          </Deed>
-                        {/if}
-                      </td>
-                    </tr>
-                  {/each}
-                </tbody>
-              </table>
+          <Table
+            rows={offers}
+            columns={[t.common.name, t.services.host]}
+            key={({ name }) => name}
+            actions={(offer) => [
+              mayWrite && { label: `${t.common.create}…`, run: () => (dialog = { action: 'edit', offer }) },
+            ]}
+          >
+            {#snippet cells(offer)}
+              <td class="mono">{offer.name}</td>
+              <td><bdi>{offer.nodes.join(t.common.comma)}</bdi></td>
             {/snippet}
-          </Paged>
+          </Table>
         </section>
       {/if}
       {#if shown.length === 0}

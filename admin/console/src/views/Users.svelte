@@ -22,6 +22,7 @@
   import { hashOf, router } from '../state/router.svelte';
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
+  import { matches } from '../text/search';
 
   const t = $derived(lang.t);
   const g = $derived(guide(lang.code));
@@ -44,7 +45,8 @@
   const groupsOf = ({ id }: User): string[] => overview.value?.groupsOfUsers[id] ?? [];
   const search = $derived(router.route.query.get('search') ?? '');
   const fits = (user: User) =>
-    [
+    matches(
+      search,
       user.name,
       user.displayName,
       user.email,
@@ -52,7 +54,7 @@
       ...groupsOf(user),
       user.suspended ? t.users.suspended : '',
       user.providerCheck ? t.users.checks[user.providerCheck.state] : '',
-    ].some((text) => text.toLowerCase().includes(search.trim().toLowerCase()));
+    );
 
   const names = $derived(new Map(users.value?.map(({ id, name }) => [id, name])));
   const managed = ({ manages }: User) =>

@@ -162,8 +162,8 @@ describe('the verdict', () => {
   });
 
   test('does not offer to replace a member that may return', () => {
-    expect(commandOf(finding('member_drained'))).toBe('hsraft undrain hs2');
-    expect(commandOf(finding('different_state'))).toBe('hsraft token create --name hs2');
+    expect(commandOf(finding('member_drained'))).toBe('hsraft member undrain hs2');
+    expect(commandOf(finding('different_state'))).toBe('hsraft member token create --name hs2');
     expect(commandOf(finding('member_unreachable'))).toBeUndefined();
     expect(commandOf(finding('cut_off_from_leader'))).toBeUndefined();
   });

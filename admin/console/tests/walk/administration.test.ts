@@ -189,10 +189,10 @@ test('a relay host is created with its command, and deleted', async () => {
   await press(page, 'Add a relay host');
   await page.getByLabel('Name', { exact: true }).fill('shanghai');
   await submit(page);
-  expect(await page.innerText('.prominent pre')).toMatch(/^hsraft relays join \S+ --token hsrelay-/);
+  expect(await page.innerText('.prominent pre')).toMatch(/^hsraft cluster relays join \S+ --token hsrelay-/);
   await see(page, 'tr', 'not joined yet');
   await inspectAll(page, 'cluster-relay-host', 1600);
-  await press(page, 'Delete… shanghai');
+  await choose(page, 'shanghai', 'Delete…');
   await submit(page);
   await eventually(async () => expect(await lab.api('/api/v1/cluster/relay-hosts')).toEqual({ relayHosts: [] }));
 });

@@ -51,6 +51,22 @@ test('a new cluster opens with the checklist, and its recovery key is confirmed 
   await isDone(page, g.checklist.recovery);
 });
 
+test('a screen and a finding link to their pages of the manual', async () => {
+  const page = await visit('cluster');
+  const follow = async (link: string): Promise<Page> => {
+    const [manual] = await Promise.all([page.context().waitForEvent('page'), page.click(link)]);
+    await manual.waitForLoadState();
+    return manual;
+  };
+  const ofScreen = await follow('header a.manual');
+  expect(await ofScreen.innerText('h1')).toBe('Manage members');
+  await ofScreen.close();
+  await page.click('header .health > button');
+  const ofFinding = await follow('header [data-code=no_backups] a.manual');
+  expect(await ofFinding.innerText(':target')).toBe('Configure backups');
+  await ofFinding.close();
+});
+
 test('a bucket that the members cannot write to is not stored', async () => {
   const page = await visit('overview');
   await press(page, g.checklist.backup);

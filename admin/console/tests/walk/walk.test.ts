@@ -358,6 +358,21 @@ describe('failures', () => {
     await inspectAll(page, 'history', 2400);
   });
 
+  test('a silent member stays named until another one has sent its status', async () => {
+    const page = await visit('keys');
+    const own = await ownMember(page);
+    await page.route('**/cluster/events*', () => {});
+    lab.signal(own, 'SIGSTOP');
+    try {
+      await see(page, '.status', en.verdict.silent(own));
+      // Longer than it stays named afterwards.
+      await sleep(6_000);
+      expect(await page.innerText('.status')).not.toContain(en.verdict.canLose(1));
+    } finally {
+      lab.signal(own, 'SIGCONT');
+    }
+  });
+
   test('the Chinese page has its findings and their history in Chinese', async () => {
     await lab.heal();
     const page = await visitAs(lab.key, 'cluster', 'zh-CN');
@@ -497,7 +512,7 @@ describe('roles', () => {
 
         await show('keys', readsAll ? 'td:has-text("hskey-api")' : '.empty');
         expect(await has(t.keys.newApi)).toBe(among('network-admin', 'it-admin'));
-        expect(await has(`${t.keys.end} ${(await apiKeys())[0]!.prefix}`)).toBe(among());
+        expect(await offers(page, (await apiKeys())[0]!.prefix, t.keys.end)).toBe(among());
         expect(await has(t.oauth.add)).toBe(among('network-admin', 'it-admin'));
         expect(await page.locator('a[href="#/add"]').count()).toBe(role === 'auditor' ? 0 : 1);
 
@@ -528,6 +543,17 @@ describe('roles', () => {
     }
   });
 
+  test('a role that lists logins but cannot approve them does not learn their IDs', async () => {
+    for (const role of ['network-admin', 'auditor'] as const) {
+      for (const path of ['logins', 'audit', 'overview']) {
+        const headers = { Authorization: `Bearer ${keys[role]}` };
+        const answer = await fetch(`${lab.url()}/api/v1/cluster/${path}`, { headers });
+        expect(answer.status, path).toBe(200);
+        expect(await answer.text(), `${role}, ${path}`).not.toContain(ids['stranger']);
+      }
+    }
+  });
+
   test('a member creates a key within the limits, and only shortens an expiry', async () => {
     const page = await visitAs(keys.member, 'add');
     await page.getByLabel(en.add.life).selectOption({ label: en.add.longest });
@@ -535,6 +561,9 @@ describe('roles', () => {
     await press(page, en.add.make);
     await see(page, '.result', en.add.waiting);
     await go(page, 'keys');
+    await page.getByLabel(en.keys.search).fill('tablet');
+    await see(page, '.empty', en.common.noMatch);
+    await page.getByLabel(en.keys.search).fill('PHONE');
     await see(page, 'tr', /my phone.*needs approval.*member.*in 3 months/s);
     await go(page, `machines/${ids['member']}`);
     await press(page, en.actions.key);

@@ -24,12 +24,10 @@
   const isShown = ({ key }: SettingValue) => (search ? key.includes(search.trim().toLowerCase()) : showsAll);
   const source = (origin: string) => ({ file: g.stored.ofFile, default: g.stored.byDefault })[origin] ?? origin;
 
-  /** The keys of one section are often valid only together. */
-  function edit({ key }: SettingValue) {
-    const section = (of: string) => of.replace(/(^acme_eab_|\.)[^.]*$/, '$1');
+  function edit({ group }: SettingValue) {
     open = (found.value ?? [])
-      .filter((other) => section(other.key) === section(key))
-      .map(({ key }) => ({ key, label: key, ...(/secret|hmac_key/.test(key) ? { kind: 'secret' as const } : {}) }));
+      .filter((other) => other.group === group)
+      .map(({ key, secret }) => ({ key, label: key, ...(secret ? { kind: 'secret' as const } : {}) }));
   }
 </script>
 
