@@ -35,6 +35,13 @@ class Bucket(ThreadingMixIn, HTTPServer):
         # HTTPServer would look up the name of the address.
         TCPServer.server_bind(self)
 
+    def settings_command(self) -> str:
+        """Makes a cluster write its backups here."""
+        keys = {"endpoint": self.endpoint, "region": "us-east-1", "allow_http": "true"}
+        keys |= {"access_key_id": "id", "secret_access_key": "secret"}
+        words = (f"cluster.backup_s3.{key} {value}" for key, value in keys.items())
+        return f"hsraft settings set cluster.backup_url s3://{NAME}/hsraft {' '.join(words)}"
+
     def largest_object_bytes(self) -> int:
         return max(map(len, self.objects.copy().values()), default=0)
 

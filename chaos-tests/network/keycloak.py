@@ -56,7 +56,7 @@ class Keycloak(ThreadingTCPServer):
             self.admin("POST", "/corp/groups", {"name": group})
 
     def from_manual(self, language: str) -> str:
-        page = (REPOSITORY / "docs/tailnet/keycloak.md").read_text()
+        page = (REPOSITORY / "docs/tailnet/identity-providers.md").read_text()
         block: str = re.findall(f"```{language}\n(.*?)```", page, re.DOTALL)[0]
         return block.replace("https://idp.example.com", self.url)
 

@@ -22,12 +22,10 @@ SOCKS = "127.0.0.1:1055"
 PAGE_PORT = 8000
 
 
-class OtherClient:
+class Desktop:
     """A host whose DNS and trusted certificates are the lab's."""
 
     def __init__(self, platform: str, lab: Lab, logs: Path, cleanup: ExitStack) -> None:
-        script = Path(__file__).resolve().parents[1] / "tailscale/platforms.sh"
-        self.built = Path(subprocess.check_output([script, platform], text=True).strip())
         self.name = platform
         self.host = lab.network.add_host(platform, HOST_NUMBER, HOST_NUMBER, cleanup)
         self.folder = lab.folder / platform
@@ -43,9 +41,13 @@ class OtherClient:
         self._log = logs / f"{platform}.log"
         cleanup.callback(self._end_processes)
 
-    def fetch(self, url: str) -> str:
-        """The body of a page in the tailnet, or why there is none."""
-        raise NotImplementedError
+    def converse(self, *command: str | Path, folder: Path) -> subprocess.Popen[str]:
+        """Starts a program that is talked to line by line."""
+        with self._log.open("ab") as log:
+            pipe = subprocess.PIPE
+            return subprocess.Popen(
+                [*self._shell, *command], cwd=folder, stdin=pipe, stdout=pipe, stderr=log, text=True
+            )
 
     def spawn(self, *command: str | Path) -> subprocess.Popen[bytes]:
         """Wine's services keep inherited pipes open, so all output goes to the log."""
@@ -53,10 +55,21 @@ class OtherClient:
             return subprocess.Popen([*self._shell, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def _end_processes(self) -> None:
-        """Both programs start others that outlive them. The namespace has nothing else."""
+        """The programs start others that outlive them. The namespace has nothing else."""
         for process in run("ip", "netns", "pids", self.host.namespace).split():
             with suppress(ProcessLookupError):
                 os.kill(int(process), signal.SIGKILL)
+
+
+class OtherClient(Desktop):
+    def __init__(self, platform: str, lab: Lab, logs: Path, cleanup: ExitStack) -> None:
+        script = Path(__file__).resolve().parents[1] / "tailscale/platforms.sh"
+        self.built = Path(subprocess.check_output([script, platform], text=True).strip())
+        super().__init__(platform, lab, logs, cleanup)
+
+    def fetch(self, url: str) -> str:
+        """The body of a page in the tailnet, or why there is none."""
+        raise NotImplementedError
 
 
 class WindowsClient(OtherClient):

@@ -50,6 +50,7 @@ SIMULATION = [*CORE, "admin/src/cluster*", "chaos-tests/src", "chaos-tests/examp
 PROCESSES = [*PROGRAM, "chaos-tests/src/torture", "chaos-tests/src/harness*", "chaos-tests/src/client*"]
 PACKAGED = [*PROGRAM, "deploy/package", "deploy/systemd", "deploy/config", "chaos-tests/machines.sh"]
 NETWORK = [*PACKAGED, "chaos-tests/network/*.py", "chaos-tests/tailscale/go.mod", "deploy/prometheus"]
+BENCHMARKED = [*CORE, "chaos-tests/examples/bench"]
 CONSOLE = [*API, "admin/console/*src/*", "admin/console/dist", "admin/console/tests", "admin/console/package-lock.json"]
 PAGES_THAT_ARE_RUN = [
     f"docs/*/{page}.md" for page in ("first-cluster", "backups", "membership", "upgrades", "disaster-recovery")
@@ -106,7 +107,7 @@ SUITES = [
     Suite("more-simulation", "ci", 3, SIMULATION, SIMULATOR, seeds=20, lane=BACKGROUND,
           command='"$HSRAFT_TEST_SIM" --seeds 10 --from $((HSRAFT_TEST_SEED + 10)) --quiet'),
     Suite("rust-lints", "ci", 3, ["*.rs", "*.toml"], [ROCKSDB], lane=BACKGROUND, command="make lint-rust"),
-    Suite("other-lints", "ci", 1, EVERYTHING, command="make lint-scripts lint-dependencies"),
+    Suite("other-lints", "ci", 1, EVERYTHING, command="make lint-scripts lint-dependencies site"),
     Suite("integrations", "ci", 4, [*PROGRAM, "deploy", "admin/console", "chaos-tests/openapi"],
           [*TESTS, *TAILSCALED, SERVERS, *KUBERNETES, SCHEMATHESIS], seeds=1, tests=[
           "chaos-tests::house operators::the_*", "chaos-tests::house packages::*",
@@ -157,14 +158,14 @@ SUITES = [
           parts=names_in("chaos-tests/fuzz/src/lib.rs", r"^pub mod (\w+);")),
     Suite("torture", "night", 40, [*PROCESSES, "chaos-tests/examples/torture.rs"], [ROCKSDB, PACKAGE], seeds=1,
           command='make torture TORTURE="$PART"', parts=named("kills failpoints goals")),
-    Suite("network", "night", 480, NETWORK, [*TAILSCALED, PACKAGE, BENCH], needs_root=True,
+    Suite("network", "night", 480, NETWORK, [*TAILSCALED, CHROMIUM, PACKAGE, BENCH], needs_root=True,
           command='make network NETWORK="--runs 2 $PART"', parts=scenarios("*", but=[*UPGRADES, *PLATFORMS, "soak"])),
     Suite("other-platforms", "night", 8, [*NETWORK, "chaos-tests/tailscale"],
           [*TAILSCALED, *OTHER_PLATFORMS, PACKAGE, BENCH], needs_root=True,
           command='make network NETWORK="$PART"', parts=scenarios(*PLATFORMS)),
-    Suite("benchmarks", "night", 45, [*CORE, "chaos-tests/examples/bench"], [ROCKSDB, PACKAGE, BENCH],
-          command='make bench BENCH="$PART"',
-          parts=named("failover capacity load services relay product access handover ageing")),
+    Suite("benchmarks", "night", 120, BENCHMARKED, [ROCKSDB, PACKAGE, OLD_PACKAGE, BENCH],
+          command='make bench BENCH="$PART" PAGE=',
+          parts=named("idle traffic load services relay failover capacity handover access ageing")),
 
     Suite("ci", "release", 25, EVERYTHING, seeds=CASES, needs_root=True, command=".ci/run"),
     Suite("advisories", "release", 1, EVERYTHING, command="make audit", always=True),

@@ -59,7 +59,7 @@ fn an_upgrade_is_rolled_back_repeated_and_finalized() {
     // The check also works with a binary that the service's user cannot execute.
     machines.run("hs1", "cp /usr/bin/hsraft /root/new; /root/new configtest");
     let installed = page.step("Upgrade the members");
-    assert!(installed.contains("hsraft restart"), "the package names the next step: {installed}");
+    assert!(installed.contains("hsraft member restart"), "the package names the next step: {installed}");
     assert_runs_old_binary(true);
     // All members are asked to restart at the same moment, and take turns.
     page.follow("Upgrade the members");
@@ -121,7 +121,7 @@ fn run_without_systemd(machines: &Machines, page: &mut Page) {
     page.step(SECTION);
     let (first, serve) = page.take_step(SECTION);
     machines.start_in_second_terminal(&first, &serve);
-    let members = "hsraft members --socket /data/hs1/hsraft.sock -o json";
+    let members = "hsraft member list --socket /data/hs1/hsraft.sock -o json";
     machines.wait_for(&first, members, &|members| members.contains("\"leader\""));
     page.step(SECTION);
     let (second, join) = page.take_step(SECTION);
@@ -159,11 +159,13 @@ fn change_membership(machines: &Machines) {
 
     page.step("Manage join tokens");
     page.step("Manage join tokens");
-    let tokens = machines.json("hs1", "hsraft token list");
+    let tokens = machines.json("hs1", "hsraft member token list");
     let unused = tokens.as_array().unwrap().iter().find(|token| token["state"] == "valid").unwrap();
     page.set("TOKEN_ID", unused["id"].as_str().unwrap());
     page.follow("Manage join tokens");
-    assert!(machines.json("hs1", "hsraft token list").as_array().unwrap().iter().all(|it| it["state"] != "valid"));
+    assert!(
+        machines.json("hs1", "hsraft member token list").as_array().unwrap().iter().all(|it| it["state"] != "valid")
+    );
 
     machines.install("hs4");
     page.follow("Add a member");
@@ -255,7 +257,7 @@ fn create_old_cluster(machines: &Machines) {
     machines.put("hs1", &released.join("data/sealing.key"), "/root/sealing.key");
     let printed = machines.run(
         "hs1",
-        "hsraft snapshot restore full.hsraft --data-dir /var/lib/hsraft --name hs1 --sealing-key-file sealing.key
+        "hsraft backup restore full.hsraft --data-dir /var/lib/hsraft --name hs1 --sealing-key-file sealing.key
          hsraft init https://hs.example.com --cert fullchain.pem --key privkey.pem",
     );
     let join = printed.lines().map(str::trim).find(|line| line.starts_with("hsraft join")).unwrap();
@@ -267,7 +269,7 @@ fn create_old_cluster(machines: &Machines) {
 /// Waits until the backups contain everything that is committed now.
 fn wait_for_backup(machines: &Machines) {
     let status = machines.json("hs1", "hsraft users list >/dev/null; hsraft status");
-    let list = format!("hsraft snapshot list /backup/hsraft/{} -o json", status["cluster_id"].as_str().unwrap());
+    let list = format!("hsraft backup list /backup/hsraft/{} -o json", status["cluster_id"].as_str().unwrap());
     let last_index = |file: &Value| file["entries"].as_str()?.rsplit(' ').next()?.parse::<u64>().ok();
     machines.wait_for("hs1", &list, &|files| {
         let files: Vec<Value> = serde_json::from_str(files).unwrap_or_default();
@@ -285,19 +287,19 @@ fn assert_client_gets_map(machines: &Machines, new_name: &str) {
 }
 
 fn assert_voters(machines: &Machines, expected: usize) {
-    let list = machines.json("hs2", "hsraft members");
+    let list = machines.json("hs2", "hsraft member list");
     let voters = list["members"].as_array().unwrap().iter().filter(|member| member["role"] == "voter");
     assert_eq!(voters.count(), expected, "{list}");
 }
 
-/// A row of `hsraft members`, or null.
+/// A row of `hsraft member list`, or null.
 fn member(machines: &Machines, name: &str) -> Value {
     // Listing the users waits until hs1 has applied every acknowledged change.
-    find_member(&machines.json("hs1", "hsraft users list >/dev/null; hsraft members"), name)
+    find_member(&machines.json("hs1", "hsraft users list >/dev/null; hsraft member list"), name)
 }
 
 fn wait_for_member(machines: &Machines, name: &str, field: &str, value: &str) {
-    machines.wait_for("hs1", "hsraft members -o json", &|list| {
+    machines.wait_for("hs1", "hsraft member list -o json", &|list| {
         serde_json::from_str(list).is_ok_and(|list| find_member(&list, name)[field] == value)
     });
 }

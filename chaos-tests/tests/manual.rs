@@ -9,6 +9,8 @@ mod cli_reference;
 mod commands;
 #[path = "manual/findings.rs"]
 mod findings;
+#[path = "manual/guides.rs"]
+mod guides;
 #[path = "manual/limits.rs"]
 mod limits;
 #[path = "manual/links.rs"]

@@ -19,7 +19,7 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::product::percentile;
+use crate::table::{ResultTable, number, percentile, tail, time};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 const GROUPS: usize = 200;
@@ -40,7 +40,9 @@ pub struct Arguments {
     rounds: usize,
 }
 
-pub async fn run(arguments: Arguments) -> Result<()> {
+pub async fn run(arguments: Arguments) -> Result<ResultTable> {
+    let mut table = ResultTable::default();
+    table.begin_run(format!("{} nodes", number(arguments.nodes as f64)));
     let mut cluster = ProcessCluster::up(ClusterPlan::three(), ClusterNetwork::Loopback).await?;
     let policy = policy(&arguments);
     fill(&cluster, &arguments, &policy).await?;
@@ -51,31 +53,44 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         draft.to_string()
     };
     let one_port = changed("/grants/5/ip", json!(["22"]));
-    let subjects = ["n1000", "u7", "group:g0", "tag:env0", "svc:s3", "10.4.0.0/16", "*"];
-    let mut questions = Vec::from_iter(subjects.map(|subject| ("access", subject, json!({ "subject": subject }))));
+    let subjects = [
+        ("Access of a node", "n1000"),
+        ("Access of a user", "u7"),
+        ("Access of a group", "group:g0"),
+        ("Access of a tag that most rules concern", "tag:env0"),
+        ("Access to a service", "svc:s3"),
+        ("Access to a subnet", "10.4.0.0/16"),
+        ("All access", "*"),
+    ];
+    let mut questions = Vec::from_iter(subjects.map(|(what, subject)| ("access", what, json!({ "subject": subject }))));
+    let edit = json!({"edit": {"section": "groups", "action": "update", "name": "g1", "add": ["u0"]}});
     questions.extend([
-        ("access", "tag:t5 in a draft", json!({ "subject": "tag:t5", "policy": one_port })),
-        ("matrix", "", json!({})),
-        ("edit", "one member", json!({"edit": {"section": "groups", "action": "update", "name": "g1", "add": ["u0"]}})),
-        ("impact", "one port", json!({ "policy": one_port })),
-        ("impact", "one group", json!({ "policy": changed("/groups/group:g0", json!(["u1@"])) })),
-        ("impact", "between all users", json!({ "policy": changed("/grants/1/dst", json!(["*"])) })),
-        ("impact", "all grants removed", json!({ "policy": changed("/grants", json!([])) })),
+        ("access", "Access of a tag, in a draft", json!({ "subject": "tag:t5", "policy": one_port })),
+        ("matrix", "Matrix", json!({})),
+        ("edit", "Edit of a group", edit),
+        ("impact", "Impact of changing a port", json!({ "policy": one_port })),
+        ("impact", "Impact of changing a group", json!({ "policy": changed("/groups/group:g0", json!(["u1@"])) })),
+        (
+            "impact",
+            "Impact of opening a port between all nodes",
+            json!({ "policy": changed("/grants/1/dst", json!(["*"])) }),
+        ),
+        ("impact", "Impact of removing all grants", json!({ "policy": changed("/grants", json!([])) })),
     ]);
     for (question, what, body) in &questions {
-        let (mut api, mut millis, mut bytes) = (cluster.api(leader), Vec::new(), 0);
+        let (mut api, mut millis) = (cluster.api(leader), Vec::new());
         for _ in 0..arguments.rounds {
             let begun = Instant::now();
-            bytes = ask(&mut api, question, body).await?;
+            ask(&mut api, question, body).await?;
             millis.push(begun.elapsed().as_secs_f64() * 1e3);
         }
-        println!("{question} {what}: {}, {} KiB", summary(millis), bytes >> 10);
+        table.record(&format!("{what} (ms)"), percentile(&mut millis, 0.5), time(10.0));
     }
 
     let term =
         async || cluster.status(leader).await.and_then(|status| status["summary"]["term"].as_u64()).context("no term");
     let before = term().await?;
-    changes(&cluster, leader, "idle").await?;
+    table.record("A change reaches a client, median (ms)", changes(&cluster, leader, "idle").await?, tail(2.0));
     let load = try_join_all((0..4).map(async |caller| {
         let mut api = cluster.api(leader);
         for (question, _, body) in questions.iter().cycle().skip(caller * 3) {
@@ -84,46 +99,35 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         anyhow::Ok(())
     }));
     tokio::select! { biased;
-        done = changes(&cluster, leader, "busy") => done?,
+        millis = changes(&cluster, leader, "busy") => table.record("The same while four callers ask (ms)", millis?, tail(5.0)),
         failed = load => drop(failed?),
     }
-    println!("elections: {}; memory in MB: {:.0?}", term().await? - before, cluster.memory());
+    table.record("Elections meanwhile", (term().await? - before) as f64, tail(0.0));
+    Ok(table)
+}
+
+async fn ask(api: &mut ApiClient, question: &str, body: &Value) -> Result<()> {
+    let reply = api.send(Method::POST, &format!("/api/v1/cluster/policy/{question}"), &[], Some(body), TIMEOUT).await?;
+    ensure!(reply.status().is_success(), "{question}: {:?}", reply.body());
     Ok(())
 }
 
-fn summary(mut millis: Vec<f64>) -> String {
-    format!(
-        "median {:.0} ms, worst of {} {:.0} ms",
-        percentile(&mut millis, 0.5),
-        millis.len(),
-        percentile(&mut millis, 1.0)
-    )
-}
-
-async fn ask(api: &mut ApiClient, question: &str, body: &Value) -> Result<usize> {
-    let reply = api.send(Method::POST, &format!("/api/v1/cluster/policy/{question}"), &[], Some(body), TIMEOUT).await?;
-    ensure!(reply.status().is_success(), "{question}: {:?}", reply.body());
-    Ok(reply.body().len())
-}
-
-/// Renames a connected node again and again.
-async fn changes(cluster: &ProcessCluster, leader: usize, when: &str) -> Result<()> {
+/// Renames a connected node again and again. Returns the median time until its map has the name, in milliseconds.
+async fn changes(cluster: &ProcessCluster, leader: usize, when: &str) -> Result<f64> {
     let identity = Identity::new(&cluster.world.entropy, &format!("{when}-0"));
     let server = cluster.members[leader].address();
     let connection = Connection::open_registered(&cluster.world, &server, &identity, &cluster.auth_key).await?;
     let (mut stream, mut api) = (connection.stream(&identity, true).await?, cluster.api(leader));
     stream.next().await?;
-    let (mut writes, mut maps) = (Vec::new(), Vec::new());
-    for round in 0..50 {
+    let mut maps = Vec::new();
+    for round in 0..25 {
         sleep(Duration::from_millis(400)).await;
         let (begun, name) = (Instant::now(), format!("{when}-{}", round + 1));
         api.post(&format!("/api/v1/node/{when}-{round}/rename/{name}"), &json!({}), TIMEOUT).await?;
-        writes.push(begun.elapsed().as_secs_f64() * 1e3);
         while !String::from_utf8_lossy(&stream.next().await?).contains(&name) {}
         maps.push(begun.elapsed().as_secs_f64() * 1e3);
     }
-    println!("leader {when}: a write {}; until the client's map {}", summary(writes), summary(maps));
-    Ok(())
+    Ok(percentile(&mut maps, 0.5))
 }
 
 fn policy(&Arguments { users, rules, .. }: &Arguments) -> Value {

@@ -16,7 +16,10 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::{process::Command, time::sleep};
 
-use crate::{table::ResultTable, usage::ServerProcesses};
+use crate::{
+    table::{ResultTable, size, tail},
+    usage::ServerProcesses,
+};
 
 /// What happens in the year.
 #[derive(clap::Args)]
@@ -41,7 +44,7 @@ const KEYS: &str = "/api/v2/tailnet/-/keys";
 /// libfaketime reads its file once a second, and the members then compare their clocks.
 const CLOCKS_SETTLE: Duration = Duration::from_secs(5);
 
-pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Result<()> {
+pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Result<ResultTable> {
     let mut cluster = start(members).await?;
     let policy = json!({ "policy": r#"{"tagOwners": {"tag:ci": []}}"# });
     cluster.ask(0, Method::PUT, "/api/v1/policy", Some(&policy)).await?;
@@ -70,21 +73,22 @@ pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Re
     let get = async |path: &str| cluster.ask(0, Method::GET, &format!("/api/v1/{path}"), None).await;
     let kept = get("cluster/audit?object=policy").await?["rows"].take();
     ensure!(kept == first_change && kept[0].is_object(), "the first change is no longer in the audit log");
-    let last = get("cluster/audit?limit=1").await?["rows"].take();
     let backup = cluster.api(0).send(Method::GET, "/api/v1/cluster/backup", &[], None, TIMEOUT).await?;
     ensure!(backup.status().is_success(), "no backup: {}", backup.status());
 
     let mut table = ResultTable::default();
-    table.begin_run(format!("{members} members, {steps} steps"));
-    table.record("Audit log", format!("{} to {}", kept[0]["record"]["at"], last[0]["record"]["at"]));
+    table.begin_run(format!("{members} members"));
     let keys = get("preauthkey").await?;
-    table.record("Pre-auth keys", keys["preAuthKeys"].as_array().context("no list")?.len().to_string());
+    table.record(
+        "Pre-auth keys that remain",
+        keys["preAuthKeys"].as_array().context("no list")?.len() as f64,
+        size(10.0),
+    );
     let processes = ServerProcesses((0..members).filter_map(|member| cluster.pid(member)).collect());
-    table.record("Peak of any member", format!("{:.0} MB", processes.largest_peak_kb()? / 1024.0));
-    table.record("Largest member at the end", format!("{:.0} MB", largest(&cluster)));
-    table.record("Full backup", format!("{:.1} MB", backup.body().len() as f64 / 1e6));
-    table.print();
-    Ok(())
+    table.record("Peak of any member, including test restores (MB)", processes.largest_peak_kb()? / 1024.0, tail(10.0));
+    table.record("Largest member at the end (MB)", largest(&cluster), size(20.0));
+    table.record("Full backup (MB)", backup.body().len() as f64 / 1e6, size(0.1));
+    Ok(table)
 }
 
 async fn start(members: usize) -> Result<ProcessCluster> {

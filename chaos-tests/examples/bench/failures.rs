@@ -6,6 +6,12 @@ use std::{collections::BTreeMap, fmt};
 pub struct Failures(BTreeMap<String, usize>);
 
 impl Failures {
+    /// Shows the causes as progress.
+    pub fn count(&self) -> f64 {
+        self.0.iter().for_each(|(cause, count)| eprintln!("  {count} attempts: {cause}"));
+        self.0.values().sum::<usize>() as f64
+    }
+
     pub fn add(&mut self, error: &anyhow::Error) {
         *self.0.entry(error.to_string()).or_default() += 1;
     }

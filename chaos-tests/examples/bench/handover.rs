@@ -24,7 +24,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::{failures::Failures, product::percentile};
+use crate::{
+    failures::Failures,
+    table::{ResultTable, percentile, tail},
+};
 
 /// What to measure.
 #[derive(clap::Args)]
@@ -81,7 +84,7 @@ struct Observations {
 
 type Log = Arc<std::sync::Mutex<Observations>>;
 
-pub async fn run(arguments: Arguments) -> Result<()> {
+pub async fn run(arguments: Arguments) -> Result<ResultTable> {
     let mut cluster = ProcessCluster::up(ClusterPlan::three(), ClusterNetwork::Loopback).await?;
     let log = Log::default();
     let (stop, stopped) = watch::channel(false);
@@ -102,8 +105,9 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     // All writers and clients are connected before anything is measured.
     sleep(WINDOW).await;
 
-    let mut failed = 0;
+    let mut table = ResultTable::default();
     for way in &arguments.ways {
+        table.begin_run(way.to_possible_value().expect("no variant is skipped").get_name().to_owned());
         let (mut stalls, mut errors, mut ends, mut back) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for _ in 0..arguments.times {
             let leader = cluster.leader().await?;
@@ -121,15 +125,22 @@ pub async fn run(arguments: Arguments) -> Result<()> {
             log.lock().expect("no panic while locked").writes.clear();
             sleep(Duration::from_secs(1)).await;
         }
-        failed += errors.len();
-        print(*way, arguments.times, &mut stalls, &errors, &mut ends, &mut back);
-        let seen = std::mem::take(&mut log.lock().expect("no panic while locked").failures);
-        println!("  failed attempts of clients: {seen}");
+        ensure!(errors.is_empty(), "{} writes failed, the first with: {}", errors.len(), errors[0]);
+        for (name, mut millis) in [
+            ("Longest pause of a writer", stalls),
+            ("Time until the process ends", ends),
+            ("Time until a client is back", back),
+        ] {
+            if !millis.is_empty() {
+                table.record(&format!("{name}, median (ms)"), percentile(&mut millis, 0.5), tail(50.0));
+            }
+        }
+        let failures = std::mem::take(&mut log.lock().expect("no panic while locked").failures);
+        table.record("Failed attempts of clients", failures.count(), tail(10.0));
     }
     let _ = stop.send(true);
     tasks.abort_all();
-    ensure!(failed == 0, "{failed} writes failed");
-    Ok(())
+    Ok(table)
 }
 
 /// For how long each writer had no answer, at most.
@@ -170,24 +181,6 @@ async fn recover(way: Departure, cluster: &mut ProcessCluster, leader: usize) ->
             cluster.ask_by_command(leader, &["undrain", &name]).await.map(drop)
         }
         Departure::LeaderStop | Departure::FollowerStop => cluster.start_all().await,
-    }
-}
-
-fn print(way: Departure, times: usize, stalls: &mut [f64], errors: &[String], ends: &mut [f64], back: &mut [f64]) {
-    let three = |values: &mut [f64]| {
-        let [p50, p99, max] = [0.5, 0.99, 1.0].map(|share| percentile(values, share));
-        format!("p50 {p50:.0} ms, p99 {p99:.0} ms, max {max:.0} ms")
-    };
-    let name = way.to_possible_value().expect("no variant is skipped").get_name().to_owned();
-    println!("{name}, {times} times: stall of a writer {}; {} errors", three(stalls), errors.len());
-    if !ends.is_empty() {
-        println!("  the process ended after {}", three(ends));
-    }
-    if !back.is_empty() {
-        println!("  {} streams ended and were back after {}", back.len(), three(back));
-    }
-    for error in errors.iter().take(5) {
-        println!("  error: {error}");
     }
 }
 

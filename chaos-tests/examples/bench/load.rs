@@ -2,7 +2,7 @@
 //!
 //! The server runs on core 0, the clients on core 1. Method and figures: `docs/reference/performance.md`.
 
-mod clients;
+pub mod clients;
 pub mod server;
 mod services;
 
@@ -17,9 +17,8 @@ use tokio::{
 
 use crate::{
     nodes::{Fleet, keep_roaming},
-    product::percentile,
     shape::rule,
-    table::ResultTable,
+    table::{ResultTable, number, percentile, size, tail, time},
     usage::run_on_core,
 };
 use clients::{Counters, LoadClient, Received};
@@ -29,9 +28,8 @@ use services::Offer;
 /// No frame for so long: everybody has heard. Longer than both servers collect changes.
 const QUIET: Duration = Duration::from_millis(1500);
 const REST: Duration = Duration::from_secs(5);
-const SETTLE: Duration = Duration::from_secs(10);
-/// Longer than a member collects changes of endpoints.
-const ENDPOINTS_SENT: Duration = Duration::from_secs(11);
+/// A member returns the memory of a burst after two looks at its size.
+const HEAP_TRIMMED: Duration = Duration::from_secs(12);
 const ROAMING: Duration = Duration::from_secs(60);
 const REGISTRATIONS_AT_ONCE: usize = 16;
 const POLL: Duration = Duration::from_millis(50);
@@ -45,29 +43,15 @@ pub struct Arguments {
     /// How many of the nodes connect, at most. Each needs an open file here and at the server.
     #[arg(long, default_value_t = 1_000_000)]
     connected: usize,
-    /// A Headscale program to measure as well, at the first size.
-    #[arg(long, env = "HEADSCALE")]
-    headscale: Option<PathBuf>,
-    /// Another hsraft program to measure as well, at each size.
-    #[arg(long, env = "BASELINE", value_parser = |path: &str| std::path::absolute(path))]
-    baseline: Option<PathBuf>,
-    #[command(flatten)]
-    method: MethodArguments,
-}
-
-/// What to compare.
-#[derive(clap::Args)]
-pub struct ServicesArguments {
-    /// The size of the tailnet. It gets one service with two hosts for every 50 nodes.
-    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(200..))]
-    nodes: u32,
-    #[command(flatten)]
-    method: MethodArguments,
-}
-
-/// How to measure.
-#[derive(clap::Args)]
-struct MethodArguments {
+    /// Also measures Headscale at the first size, if HEADSCALE names that program.
+    #[arg(long)]
+    with_headscale: bool,
+    /// Adds five device postures, and one service with two hosts for every 50 nodes.
+    #[arg(long, conflicts_with = "with_headscale")]
+    services: bool,
+    /// Also measures a minute in which 1% of the nodes change their endpoints.
+    #[arg(long)]
+    roaming: bool,
     /// Members of the cluster; they share one core.
     #[arg(long, default_value_t = 1)]
     members: usize,
@@ -79,78 +63,51 @@ struct MethodArguments {
     limit_secs: u64,
 }
 
-/// Measures each server and size, and prints one table.
-pub async fn run(arguments: Arguments) -> Result<()> {
-    let (world, mut table) = (world::real::world(), ResultTable::default());
-    let theirs = arguments.headscale.iter().map(|program| ("Headscale", Some(program.clone()), arguments.nodes[0]));
-    let ours = arguments.nodes.iter().flat_map(|nodes| {
-        let baseline = arguments.baseline.iter().map(|program| ("Baseline", Some(program.clone()), *nodes));
-        baseline.chain([("hsraft", None, *nodes)])
-    });
-    let mut is_complete = true;
-    for (name, program, nodes) in theirs.chain(ours) {
-        run_on_core(0).await?;
-        let server = match program {
-            Some(program) if name == "Headscale" => ControlServer::headscale(&program, &world).await?,
-            program => ControlServer::hsraft(arguments.method.members, program).await?,
-        };
-        table.begin_run(format!("{name}, {nodes} nodes"));
-        let mut run = LoadRun::begin(&arguments.method, &server, &mut table).await?;
-        if let Err(error) = run.measure(nodes as usize, arguments.connected).await {
-            table.record("Not finished", format!("{error:#}"));
-            is_complete = false;
-        }
-    }
-    table.print();
-    ensure!(is_complete, "a run did not finish");
-    Ok(())
+/// Longer than a member with so many clients collects changes of endpoints.
+pub fn endpoints_sent_after(nodes: usize) -> Duration {
+    Duration::from_millis(nodes.min(10_000) as u64 + 1000)
 }
 
-/// Measures one size without and with services and postures, and prints both runs and their ratios.
-pub async fn run_services(arguments: ServicesArguments) -> Result<()> {
-    let (nodes, mut table, mut costs) = (arguments.nodes as usize, ResultTable::default(), Vec::new());
-    let with = format!("With {} services and 5 postures", services::count(nodes));
-    for (name, has_services) in [(format!("{nodes} nodes"), false), (with, true)] {
+/// Measures each server and size.
+pub async fn run(arguments: Arguments) -> Result<ResultTable> {
+    let (world, mut table) = (world::real::world(), ResultTable::default());
+    let headscale = std::env::var_os("HEADSCALE").filter(|_| arguments.with_headscale).map(PathBuf::from);
+    let theirs = headscale.iter().map(|program| (Some(program), arguments.nodes[0]));
+    for (headscale, nodes) in theirs.chain(arguments.nodes.iter().map(|nodes| (None, *nodes))) {
         run_on_core(0).await?;
-        let mut server = ControlServer::hsraft(arguments.method.members, None).await?;
-        server.has_services = has_services;
-        table.begin_run(name);
-        let mut run = LoadRun::begin(&arguments.method, &server, &mut table).await?;
-        run.measure(nodes, nodes).await?;
-        costs.push(run.costs);
+        let mut server = match headscale {
+            Some(program) => ControlServer::headscale(program, &world).await?,
+            None => ControlServer::hsraft(arguments.members).await?,
+        };
+        server.has_services = arguments.services;
+        let variant = match headscale {
+            Some(_) => ", Headscale".to_owned(),
+            None if arguments.services => format!(", {} services", services::count(nodes as usize)),
+            None => String::new(),
+        };
+        table.begin_run(format!("{} nodes{variant}", number(nodes.into())));
+        LoadRun::begin(&arguments, &server, &mut table).await?.measure(nodes as usize).await?;
     }
-    table.print();
-    println!("\n| | Without | With | Ratio |\n|---|--:|--:|--:|");
-    for (figure, without) in &costs[0] {
-        let Some((_, with)) = costs[1].iter().find(|(same, _)| same == figure) else { continue };
-        println!("| {figure} | {without:.2} | {with:.2} | {:.2} |", with / without);
-    }
-    Ok(())
+    Ok(table)
 }
 
 /// One server at one size.
 struct LoadRun<'a> {
-    arguments: &'a MethodArguments,
+    arguments: &'a Arguments,
     server: &'a ControlServer,
     fleet: Arc<Fleet>,
     counters: Counters,
     table: &'a mut ResultTable,
-    /// The figures by which two runs are compared.
-    costs: Vec<(String, f64)>,
 }
 
 impl<'a> LoadRun<'a> {
-    async fn begin(
-        arguments: &'a MethodArguments,
-        server: &'a ControlServer,
-        table: &'a mut ResultTable,
-    ) -> Result<Self> {
+    async fn begin(arguments: &'a Arguments, server: &'a ControlServer, table: &'a mut ResultTable) -> Result<Self> {
         run_on_core(1).await?;
         let fleet = Fleet::new(server.addresses.clone(), server.tls.clone()).await?;
-        Ok(LoadRun { arguments, server, fleet, counters: Counters::default(), table, costs: Vec::new() })
+        Ok(LoadRun { arguments, server, fleet, counters: Counters::default(), table })
     }
 
-    async fn measure(&mut self, nodes: usize, connected: usize) -> Result<()> {
+    async fn measure(&mut self, nodes: usize) -> Result<()> {
         let (server, fleet, counters) = (self.server, self.fleet.clone(), self.counters.clone());
         let (processes, keys) = (&server.processes, server.populate().await?);
         let service_count = if server.has_services { services::count(nodes) } else { 0 };
@@ -165,23 +122,23 @@ impl<'a> LoadRun<'a> {
             client.report().await.map(|()| client)
         });
         let mut clients: Vec<LoadClient> = registrations.buffered(REGISTRATIONS_AT_ONCE).try_collect().await?;
-        self.table.record(
-            "CPU time per registration",
-            format!("{:.2} ms", (processes.cpu_secs() - before) * 1e3 / nodes as f64),
-        );
+        let each = (processes.cpu_secs() - before) * 1e3 / nodes as f64;
+        self.table.record("CPU time per registration (ms)", each, time(0.1));
         if server.has_services {
             services::populate(server, nodes).await?;
         }
         self.write_latency().await?;
-        clients.truncate(connected.max(3));
+        clients.truncate(self.arguments.connected.max(3));
 
         let memory_before = processes.memory_kb()?;
-        let mut streams = self.storm("Connect", &clients).await?;
+        let mut streams = self.storm("All connect", &clients).await?;
         if server.has_services {
             services::check_serving(server, 2 * service_count).await?;
         }
+        // A member examines the tailnet once after it has changed, which is no idle work.
+        sleep(REST).await;
         let rest = processes.cpu_share(REST).await;
-        self.table.record("Idle CPU use (% of a core)", format!("{:.2} %", rest * 100.0));
+        self.table.record("Idle CPU use (% of a core)", rest * 100.0, tail(0.3));
 
         // Everybody sees the first node.
         let mover = &clients[0];
@@ -189,9 +146,11 @@ impl<'a> LoadRun<'a> {
             mover.node.roam().await;
             Ok(())
         };
-        self.change("Endpoint change", rest, ENDPOINTS_SENT, roam).await?;
-        self.change("No-op update", rest, Duration::ZERO, async |_| mover.report().await).await?;
-        self.keep_roaming(&clients).await;
+        self.change("An endpoint changes", rest, endpoints_sent_after(nodes), roam).await?;
+        self.change("A client reports nothing new", rest, Duration::ZERO, async |_| mover.report().await).await?;
+        if self.arguments.roaming {
+            self.keep_roaming(&clients).await;
+        }
         let limit_secs = self.arguments.limit_secs;
         let join = async |round: usize| {
             let joiner = register(nodes + round).await?;
@@ -204,24 +163,22 @@ impl<'a> LoadRun<'a> {
             }
             joiner.report().await
         };
-        self.change("New node", rest, Duration::ZERO, join).await?;
+        self.change("A node joins", rest, Duration::ZERO, join).await?;
         let rules = |count| (0..count).map(|at| rule("group:g1", &[format!("tag:t2:{}", 8000 + at)]));
-        self.change("New policy rule", rest, Duration::ZERO, async |round| server.set_policy(rules(round)).await)
-            .await?;
+        self.change("A policy rule is added", rest, Duration::ZERO, async |round| {
+            server.set_policy(rules(round)).await
+        })
+        .await?;
         let memory = processes.memory_kb()?;
         let each = (memory - memory_before) / clients.len() as f64;
-        self.table
-            .record("Memory, all clients connected; per client", format!("{:.0} MB; {each:.0} KB", memory / 1024.0));
-
-        self.costs.push(("Memory, all clients connected (MB)".into(), memory / 1024.0));
+        self.table.record("Memory, all clients connected (MB)", memory / 1024.0, size(5.0));
+        self.table.record("Memory per client (KB)", each, size(5000.0 / clients.len() as f64));
 
         streams.shutdown().await;
-        let _streams = self.storm("Reconnect", &clients).await?;
-        sleep(SETTLE).await;
-        let memory_mb = processes.memory_kb()? / 1024.0;
-        self.table.record("Memory 10 s after all reconnect", format!("{memory_mb:.0} MB"));
-        self.costs.push(("Memory 10 s after all reconnect (MB)".into(), memory_mb));
-        self.costs.push(("CPU time of the whole run (s)".into(), processes.cpu_secs()));
+        let _streams = self.storm("All reconnect", &clients).await?;
+        sleep(HEAP_TRIMMED).await;
+        self.table.record("Memory after all reconnect (MB)", processes.memory_kb()? / 1024.0, size(5.0));
+        self.table.record("CPU time of the whole run (s)", processes.cpu_secs(), time(0.1));
         if server.has_services {
             self.drain_hosts(&clients, rest).await?;
         }
@@ -231,16 +188,13 @@ impl<'a> LoadRun<'a> {
     /// Measures from when the server collects changes at a steady rate.
     async fn keep_roaming(&mut self, clients: &[LoadClient]) {
         let mut roaming = Box::pin(keep_roaming(clients.iter().map(|client| client.node.clone()).collect()));
-        let _ = timeout(ENDPOINTS_SENT, &mut roaming).await;
+        let _ = timeout(endpoints_sent_after(clients.len()), &mut roaming).await;
         *self.counters.received() = Received::default();
         let (share, _) = tokio::join!(self.server.processes.cpu_share(ROAMING), timeout(ROAMING, roaming));
-        let Received { frames, bytes, .. } = std::mem::take(&mut *self.counters.received());
-        self.table.record(
-            "1% change endpoints in a minute: CPU use; map updates sent; their size",
-            format!("{:.1} %; {frames}; {:.2} MB", share * 100.0, bytes as f64 / 1e6),
-        );
-        self.costs.push(("1% change endpoints in a minute: CPU use (%)".into(), share * 100.0));
-        sleep(ENDPOINTS_SENT).await;
+        let megabytes = std::mem::take(&mut *self.counters.received()).bytes as f64 / 1e6;
+        self.table.record("1% change endpoints in a minute: CPU use (% of a core)", share * 100.0, time(0.3));
+        self.table.record("1% change endpoints in a minute: data sent (MB)", megabytes, tail(0.5));
+        sleep(endpoints_sent_after(clients.len())).await;
     }
 
     /// One host in each round. It comes last, because a run without services has nothing to compare it with.
@@ -251,17 +205,14 @@ impl<'a> LoadRun<'a> {
             offer.drain();
             host.report().await
         };
-        self.change("Service host drained", rest, Duration::ZERO, drain).await?;
+        self.change("A service host is drained", rest, Duration::ZERO, drain).await?;
         services::check_serving(self.server, hosts.len().saturating_sub(self.arguments.rounds)).await
     }
 
-    /// The first member leads; the last forwards to it, unless it is the only one.
+    /// The last member forwards to the leader, unless it is the only one.
     async fn write_latency(&mut self) -> Result<()> {
-        let mut medians = Vec::new();
-        for member in [0, self.server.addresses.len() - 1] {
-            medians.push(format!("{:.2} ms", percentile(&mut self.server.time_writes(member).await?, 0.5) * 1e3));
-        }
-        self.table.record("Median write latency, leader; last member", medians.join("; "));
+        let mut secs = self.server.time_writes(self.server.addresses.len() - 1).await?;
+        self.table.record("Median write latency (ms)", percentile(&mut secs, 0.5) * 1e3, tail(0.5));
         Ok(())
     }
 
@@ -291,14 +242,11 @@ impl<'a> LoadRun<'a> {
         let received = self.until_quiet().await?;
         let cpu = self.server.processes.cpu_secs() - before;
         let mut waits: Vec<f64> = received.first_maps.iter().map(|at| (*at - begun).as_secs_f64()).collect();
-        let [third, last] = [1.0 / 3.0, 1.0].map(|share| percentile(&mut waits, share));
-        self.table.record(
-            &format!("{name}: CPU time; time to first map, p33, maximum"),
-            format!("{cpu:.2} s; {third:.2} s, {last:.2} s"),
-        );
-        self.costs.push((format!("{name}: CPU time (s)"), cpu));
-        let (megabytes, failed) = (received.bytes as f64 / 1e6, std::mem::take(&mut *self.fleet.failures()));
-        self.table.record(&format!("{name}: data sent; failed attempts"), format!("{megabytes:.0} MB; {failed}"));
+        let failed = std::mem::take(&mut *self.fleet.failures()).count();
+        self.table.record(&format!("{name}: CPU time (s)"), cpu, time(0.03));
+        self.table.record(&format!("{name}: time until the last map (s)"), percentile(&mut waits, 1.0), time(0.2));
+        self.table.record(&format!("{name}: data sent (MB)"), received.bytes as f64 / 1e6, size(1.0));
+        self.table.record(&format!("{name}: failed attempts"), failed, tail(clients.len() as f64 / 100.0));
         Ok(streams)
     }
 
@@ -323,13 +271,10 @@ impl<'a> LoadRun<'a> {
             frames.push(received.frames as f64);
         }
         let [cpu, wait, frames] = [cpus, waits, frames].map(|mut values| percentile(&mut values, 0.5));
-        self.table.record(
-            &format!("{name}: CPU time; map updates sent; propagation time"),
-            format!("{cpu:.1} ms; {frames}; {wait:.0} ms"),
-        );
-        // Without frames it is a matter of noise.
+        self.table.record(&format!("{name}: CPU time (ms)"), cpu, time(2.0));
         if frames > 0.0 {
-            self.costs.push((format!("{name}: CPU time (ms)"), cpu));
+            self.table.record(&format!("{name}: map updates sent"), frames, size(5.0));
+            self.table.record(&format!("{name}: time until the last update (ms)"), wait, time(POLL.as_millis() as f64));
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ use crate::failures::Failures;
 /// The relay of the first member.
 pub const FIRST_REGION: u32 = 901;
 /// Each node gets other endpoints once in this time: 1% of them in a minute.
-const ROAM_EVERY: Duration = Duration::from_secs(6000);
+pub const ROAM_EVERY: Duration = Duration::from_secs(6000);
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]

@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
-    client::{Connection, Identity},
+    client::{Connection, Identity, tls::ClientTls},
     harness::free_ports,
     programs,
     torture::{
@@ -30,8 +30,7 @@ use tokio::{
 use world::World;
 
 use crate::{
-    product::percentile,
-    table::ResultTable,
+    table::{ResultTable, percentile, size, tail, time},
     usage::{ServerProcesses, run_on_core},
 };
 
@@ -50,15 +49,15 @@ pub struct Arguments {
     #[arg(long, default_value_t = 4)]
     secs: u64,
     /// Idle connections whose memory is measured.
-    #[arg(long, default_value_t = 3000)]
+    #[arg(long, default_value_t = 1000)]
     connections: usize,
     /// A derper program to measure as well.
     #[arg(long, env = "DERPER")]
     derper: Option<PathBuf>,
 }
 
-/// Measures each relay, and prints one table.
-pub async fn run(arguments: Arguments) -> Result<()> {
+/// Measures each relay.
+pub async fn run(arguments: Arguments) -> Result<ResultTable> {
     let (world, folder, mut table) = (world::real::world(), tempfile::tempdir()?, ResultTable::default());
     let [certificate, key] = ["crt", "key"].map(|ending| format!("{}/{HOST}.{ending}", folder.path().display()));
     let made = rcgen::generate_simple_self_signed([HOST.to_owned()])?;
@@ -78,7 +77,7 @@ pub async fn run(arguments: Arguments) -> Result<()> {
         let (child, port) = start_derper(program, folder.path(), &world).await?;
         relay(port, child.id()).measure(&arguments, &mut table).await?;
     }
-    table.begin_run("hsraft".into());
+    table.begin_run("Member".into());
     run_on_core(0).await?;
     let plan = ClusterPlan { members: 1, ..ClusterPlan::three() };
     let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Loopback).await?;
@@ -91,7 +90,7 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     cluster.start_with(0, &settings)?;
     cluster.found().await?;
     relay(cluster.members[0].place.derp, cluster.pid(0)).measure(&arguments, &mut table).await?;
-    table.begin_run("relay host".into());
+    table.begin_run("Relay host".into());
     for key in &keys {
         let identity =
             Identity { node_key: PrivateKey::from_bytes(*key).public(), ..Identity::new(&world.entropy, "node") };
@@ -100,8 +99,7 @@ pub async fn run(arguments: Arguments) -> Result<()> {
     run_on_core(0).await?;
     let (child, port) = start_relay_host(&cluster, &folder.path().join("relay"), &world).await?;
     relay(port, child.id()).measure(&arguments, &mut table).await?;
-    table.print();
-    Ok(())
+    Ok(table)
 }
 
 async fn start_relay_host(cluster: &ProcessCluster, folder: &Path, world: &World) -> Result<(Child, u16)> {
@@ -155,8 +153,9 @@ impl RelayUnderLoad {
         }
         let [cpu, memory] = [(self.processes.cpu_secs() - cpu) * 1e3, self.processes.memory_kb()? - memory]
             .map(|all| all / idle.len() as f64);
-        table.record("CPU time per new connection; memory per connection", format!("{cpu:.2} ms; {memory:.1} KB"));
-        table.record("Memory with these connections", format!("{:.0} MB", self.processes.memory_kb()? / 1024.0));
+        table.record("CPU time per new connection (ms)", cpu, time(0.02));
+        table.record("Memory per connection (KB)", memory, size(2.0));
+        table.record("Memory of the process (MB)", self.processes.memory_kb()? / 1024.0, size(3.0));
 
         let mut micros = Vec::new();
         for _ in 0..5000 {
@@ -166,10 +165,11 @@ impl RelayUnderLoad {
             micros.push(begun.elapsed().as_secs_f64() * 1e6);
         }
         let [p50, p99] = [0.5, 0.99].map(|share| percentile(&mut micros, share));
-        table.record("Round-trip latency: median, p99", format!("{p50:.0} µs, {p99:.0} µs"));
+        table.record("Round-trip latency, median (µs)", p50, tail(10.0));
+        table.record("Round-trip latency, p99 (µs)", p99, tail(50.0));
 
         for (name, window, every) in
-            [("Full load", WINDOW, Duration::ZERO), ("Fixed rate", 5, Duration::from_millis(5))]
+            [("Full load", WINDOW, Duration::ZERO), ("20,000 packets/s", 5, Duration::from_millis(5))]
         {
             let (cpu, begun) = (self.processes.cpu_secs(), Instant::now());
             let until = begun + Duration::from_secs(arguments.secs);
@@ -177,10 +177,11 @@ impl RelayUnderLoad {
             let [sent, arrived] = [0, 1].map(|at| pairs.iter().map(|pair| pair[at]).sum::<usize>() as f64);
             let (rate, each) =
                 (arrived / begun.elapsed().as_secs_f64(), (self.processes.cpu_secs() - cpu) * 1e6 / arrived);
-            table.record(
-                &format!("{name}: throughput; CPU time per packet; packets lost"),
-                format!("{rate:.0}/s; {each:.2} µs; {}", sent - arrived),
-            );
+            if every.is_zero() {
+                table.record("Full load: throughput (packets/s)", rate, None);
+            }
+            table.record(&format!("{name}: CPU time per packet (µs)"), each, time(0.1));
+            table.record(&format!("{name}: packets lost"), sent - arrived, tail(0.0));
         }
         Ok(())
     }
@@ -202,7 +203,7 @@ impl RelayUnderLoad {
 
     async fn connect(&self) -> Result<RelayClient> {
         let stream = BufReader::with_capacity(64 << 10, self.world.net.connect(&self.address).await?);
-        let stream = Box::new(api::client::unverified_tls(HOST, stream).await?);
+        let (_, stream) = ClientTls::unverified(HOST)?.secure(Box::new(stream), &self.address).await?;
         let key = PrivateKey::from_bytes(self.keys.borrow_mut().pop().context("too few keys")?);
         Ok((key.public(), DerpClient::connect(stream, &key, &ClientInfo::default(), &self.world.entropy).await?))
     }

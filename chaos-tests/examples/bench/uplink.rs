@@ -4,9 +4,10 @@
 
 mod clients;
 mod network;
+mod quiet;
 mod traffic;
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use chaos_tests::torture::{
@@ -19,15 +20,15 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     load::server::ControlServer,
-    product::percentile,
     shape::Shape,
-    table::ResultTable,
+    table::{ResultTable, number, percentile, size, tail, time},
     tls,
     usage::{ServerProcesses, run_on_core},
 };
 use clients::Clients;
 use network::Network;
 pub use network::{has_own_network, run_in_own_network};
+pub use quiet::{TrafficArguments, run_idle, run_traffic};
 use traffic::Traffic;
 
 /// A node key and a disco key.
@@ -56,9 +57,6 @@ pub struct FailoverArguments {
     /// Starts the member again afterwards, and waits until no more clients move to it.
     #[arg(long)]
     restart: bool,
-    /// Another hsraft program to measure as well.
-    #[arg(long, env = "BASELINE", value_parser = |path: &str| std::path::absolute(path))]
-    baseline: Option<PathBuf>,
     #[command(flatten)]
     method: MethodArguments,
 }
@@ -111,37 +109,48 @@ impl Size {
     }
 }
 
-/// Measures each size and program, and prints one table.
-pub async fn run_failover(arguments: FailoverArguments) -> Result<()> {
-    let (mut table, mut is_complete) = (ResultTable::default(), true);
+/// Measures each size.
+pub async fn run_failover(arguments: FailoverArguments) -> Result<ResultTable> {
+    let mut table = ResultTable::default();
     let mut network = Network::new(3 + arguments.learners).await?;
-    let baseline = arguments.baseline.iter().map(|program| ("Baseline", Some(program.clone())));
-    let programs: Vec<_> = baseline.chain([("hsraft", None)]).collect();
-    for (size, (name, program)) in arguments.sizes.iter().flat_map(|size| programs.iter().map(move |one| (size, one))) {
-        table.begin_run(format!("{name}, {} nodes, {} Mbit/s, {:?}", size.nodes, size.mbit, size.shape));
-        let mut run =
-            UplinkRun::begin(&mut network, &arguments.method, *size, arguments.learners, program.clone()).await?;
-        if let Err(error) = run.fail_over(&arguments, &mut table).await {
-            table.record("Not finished", format!("{error:#}"));
-            is_complete = false;
-        }
+    for size in &arguments.sizes {
+        table.begin_run(format!("{:?}, {} nodes, {} Mbit/s", size.shape, number(size.nodes as f64), size.mbit));
+        let mut run = UplinkRun::begin(&mut network, &arguments.method, *size, arguments.learners).await?;
+        run.fail_over(&arguments, &mut table).await?;
     }
-    table.print();
-    ensure!(is_complete, "a run did not finish");
-    Ok(())
+    Ok(table)
 }
 
-/// Measures each number of learners, and prints one table.
-pub async fn run_capacity(arguments: CapacityArguments) -> Result<()> {
+/// Measures each number of learners.
+pub async fn run_capacity(arguments: CapacityArguments) -> Result<ResultTable> {
     let mut table = ResultTable::default();
     let mut network = Network::new(3 + arguments.learners.iter().max().unwrap_or(&0)).await?;
     for learners in &arguments.learners {
         table.begin_run(format!("3 voters, {learners} learners"));
-        let mut run = UplinkRun::begin(&mut network, &arguments.method, arguments.size, *learners, None).await?;
+        let mut run = UplinkRun::begin(&mut network, &arguments.method, arguments.size, *learners).await?;
         run.connect_at_once(&mut table).await?;
     }
-    table.print();
-    Ok(())
+    Ok(table)
+}
+
+/// Three voters and the learners, without distance between them.
+async fn start_cluster(
+    network: &mut Network,
+    learners: usize,
+    shape: Shape,
+) -> Result<(ProcessCluster, ControlServer)> {
+    network.reset().await?;
+    run_on_core(0).await?;
+    let plan = ClusterPlan { spare: learners, ..ClusterPlan::three() };
+    let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Given(network.places())).await?;
+    let tls = tls::enable(&mut cluster)?;
+    cluster.go().await?;
+    for learner in 3..3 + learners {
+        cluster.admit(learner, "learner").await?;
+    }
+    run_on_core(1).await?;
+    let server = ControlServer::of(&cluster, tls, shape);
+    Ok((cluster, server))
 }
 
 /// One cluster with its nodes registered.
@@ -159,20 +168,9 @@ impl<'a> UplinkRun<'a> {
         method: &'a MethodArguments,
         size: Size,
         learners: usize,
-        program: Option<PathBuf>,
     ) -> Result<UplinkRun<'a>> {
-        network.reset().await?;
-        run_on_core(0).await?;
-        let plan = ClusterPlan { spare: learners, program, ..ClusterPlan::three() };
-        let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Given(network.places())).await?;
-        let tls = tls::enable(&mut cluster)?;
-        cluster.go().await?;
-        for learner in 3..3 + learners {
-            cluster.admit(learner, "learner").await?;
-        }
-        run_on_core(1).await?;
+        let (cluster, server) = start_cluster(network, learners, size.shape).await?;
         eprintln!("  registering {} nodes", size.nodes);
-        let server = ControlServer::of(&cluster, tls, size.shape);
         let clients = Clients::register(&server, size.nodes, method.limit_secs).await?;
         network.set_round_trip(method.round_trip_ms).await?;
         sleep(SETTLE).await;
@@ -216,24 +214,19 @@ impl<'a> UplinkRun<'a> {
             (maps, self.network.sent(&survivors).await)
         };
         let (revoked_at, (maps, sent)) = tokio::join!(revoke, maps);
-        self.record_maps(table, begun, moved, sent?);
-        self.record_floor(table, moved as f64 / survivors.len() as f64);
-        table.record("CPU time of the other members", format!("{:.1} s", processes.cpu_secs() - cpu_before));
-        traffic.stop().await.record(table);
         maps?;
+        self.record_maps(table, begun, sent?);
+        self.record_floor(table, moved as f64 / survivors.len() as f64);
+        table.record("CPU time of the other members (s)", processes.cpu_secs() - cpu_before, time(0.3));
+        traffic.stop().await.record(table);
 
         // Every other client must have heard, and so must those of the dead member whose new map was made before.
         let closed_at = revoked_at?;
         let [had_map, all] = self.clients.wait_for_removals(self.size.nodes - moved).await?.map(|it| it.as_secs_f64());
-        table.record(
-            "Deletion: time until clients with a map know; those with a map under way",
-            format!("{had_map:.2} s; {all:.2} s"),
-        );
+        table.record("Deletion: time until clients with a map know (s)", had_map, tail(1.0));
+        table.record("Deletion: the same with maps under way (s)", all, tail(1.0));
         let closing = self.clients.wait_for_closed_ports().await? - closed_at;
-        table.record(
-            "Port closed at 1% of the clients: time until the last knows",
-            format!("{:.2} s", closing.as_secs_f64()),
-        );
+        table.record("Time until the port is closed, also at waiting clients (s)", closing.as_secs_f64(), tail(1.0));
         if arguments.restart {
             self.restart(dead, table).await?;
         }
@@ -250,9 +243,10 @@ impl<'a> UplinkRun<'a> {
             sleep(BALANCED_AFTER / 2).await;
             eprintln!("  clients at each member: {:?}", self.clients.progress().connected);
         }
-        let (took, progress) = ((last_move() - begun).as_secs(), self.clients.progress());
-        table.record("Restart: clients at each member before; after", format!("{before:?}; {:?}", progress.connected));
-        table.record("Restart: clients moved; time until the last", format!("{}; {took} s", progress.maps.len()));
+        let (took, progress) = ((last_move() - begun).as_secs_f64(), self.clients.progress());
+        eprintln!("  clients at each member before: {before:?}; after: {:?}", progress.connected);
+        table.record("Restart: clients moved", progress.maps.len() as f64, None);
+        table.record("Restart: time until the last has moved (s)", took, None);
         Ok(())
     }
 
@@ -266,32 +260,34 @@ impl<'a> UplinkRun<'a> {
         self.clients.connect(0..self.size.nodes);
         self.clients.wait_for_maps(self.size.nodes).await?;
         let cpu = processes.iter().zip(before).map(|(member, before)| member.cpu_secs() - before).fold(0.0, f64::max);
-        self.record_maps(table, begun, self.size.nodes, self.network.sent(&members).await?);
-        table.record(
-            "Clients that get a map in a second",
-            format!("{:.1}", self.size.nodes as f64 / begun.elapsed().as_secs_f64()),
-        );
-        table.record("CPU time of the busiest member", format!("{cpu:.2} s"));
+        self.record_maps(table, begun, self.network.sent(&members).await?);
+        table.record("CPU time of the busiest member (s)", cpu, time(0.2));
         Ok(())
     }
 
     fn record_floor(&self, table: &mut ResultTable, maps_per_uplink: f64) {
         let [maps, peers, bytes] = self.clients.progress().sampled.map(|sum| sum as f64);
         let floor = maps_per_uplink * peers / maps * KEY_BYTES_PER_PEER * 8.0 / (f64::from(self.size.mbit) * 1e6);
-        table.record("Floor: the peers' keys alone", format!("{floor:.1} s"));
-        table.record("First map: peers; bytes per peer", format!("{:.0}; {:.1}", peers / maps, bytes / peers));
+        table.record("Time that the uplink needs for the peers' two keys alone (s)", floor, None);
+        table.record("Peers in a first map", (peers / maps).round(), None);
+        table.record("Compressed bytes per peer, including the rest of the map", bytes / peers, size(0.0));
     }
 
-    /// `sent`: bytes and dropped packets of each uplink, on average.
-    fn record_maps(&self, table: &mut ResultTable, begun: Instant, clients: usize, sent: [f64; 2]) {
+    /// `sent`: bytes of each uplink, on average.
+    fn record_maps(&self, table: &mut ResultTable, begun: Instant, sent: f64) {
         let progress = self.clients.progress();
         let mut waits: Vec<f64> = progress.maps.iter().map(|at| (*at - begun).as_secs_f64()).collect();
-        waits.resize(clients.max(waits.len()), f64::INFINITY);
-        let [half, all] = [0.5, 1.0].map(|share| percentile(&mut waits, share));
-        let connected = progress.handshakes.last().map_or(f64::INFINITY, |at| (*at - begun).as_secs_f64());
-        table.record("Time until the last handshake", format!("{connected:.1} s"));
-        table.record("Time until half; all clients have a map", format!("{half:.1} s; {all:.1} s"));
-        table.record("Each uplink: data sent; packets dropped", format!("{:.1} MB; {:.0}", sent[0] / 1e6, sent[1]));
-        table.record("Failed attempts", self.clients.fleet.failures().to_string());
+        let connected = progress.handshakes.last().map_or(0.0, |at| (*at - begun).as_secs_f64());
+        table.record("Time until the last handshake (s)", connected, tail(1.0));
+        table.record("Time until half of the clients have a map (s)", percentile(&mut waits, 0.5), time(1.0));
+        table.record("Time until all have a map (s)", percentile(&mut waits, 1.0), time(2.0));
+        table.record(
+            "Failed connection attempts",
+            self.clients.fleet.failures().count(),
+            tail(waits.len() as f64 / 100.0),
+        );
+        table.record("Data sent by each member, with all headers (MB)", sent / 1e6, size(0.5));
+        table.record("Time that the uplink needs for that data (s)", sent * 8e-6 / f64::from(self.size.mbit), None);
+        table.current().map_secs = waits;
     }
 }

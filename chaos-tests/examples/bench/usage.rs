@@ -49,6 +49,6 @@ fn number_after(file: &Path, label: &str) -> Option<f64> {
     read_text(file)?.split_once(label)?.1.split_whitespace().next()?.parse().ok()
 }
 
-fn read_text(file: &Path) -> Option<String> {
+pub fn read_text(file: &Path) -> Option<String> {
     String::from_utf8(world::real::world().disk.read(file).ok()??).ok()
 }

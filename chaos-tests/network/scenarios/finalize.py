@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 import cluster
+from bucket import Bucket
 from client import new_login_line
 from machine import Machine
 from network import SERVER_NAME, Links
@@ -17,6 +18,7 @@ from system import ScenarioError, require, wait_until
 ROUND_TRIP_MS = 70
 SAMPLES = 8
 ATTEMPTS = 3
+BUCKET_HOST_NUMBER = 84
 DEVICES = "v2/tailnet/-/devices"
 # `#` stands for a number that differs in each request.
 WRITES: list[tuple[str, str, object]] = [
@@ -62,6 +64,10 @@ def run(context: Context) -> None:
         cluster.wait_until_connected(members)
         credentials += _credentials(member, key)[:2]
         check()
+    host = context.lab.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup)
+    of_new_level = [Bucket(host, context.cleanup).settings_command(), "hsraft users invite alice"]
+    for command in of_new_level:
+        require(first.attempt(command).stdout, "hsraft cluster upgrade finalize")
     first.run("hsraft upgrade finalize --now --force")
     require(first.run("hsraft upgrade status"), "nothing to finalize")
     check()
@@ -76,6 +82,8 @@ def run(context: Context) -> None:
     results.say("data, keys, sessions, access tokens and the backup work after the upgrade")
     for write, count in _round_trips(members, key, 100).items():
         results.count(f"round trips, {write}", count, goal=before[write])
+    for command in of_new_level:
+        members[1].run(command)
 
 
 def _credentials(member: Machine, key: str) -> list[tuple[str, str]]:

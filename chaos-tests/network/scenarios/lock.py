@@ -133,7 +133,7 @@ def run_with_kills(context: Context) -> None:
 
 def _commands(net: LockedTailnet) -> None:
     first, init = net.clients[0], net.init_arguments()
-    require(first.attempt("lock", *init).stdout, "hsraft lock allow")
+    require(first.attempt("lock", *init).stdout, "hsraft nodes lock allow")
     net.member.run("hsraft lock allow")
     require(first.attempt("lock", *init).stdout, "owner or admin")
     net.member.run("hsraft users set-role alice admin")

@@ -1,4 +1,4 @@
-"""docs/tailnet/offboarding.md with Keycloak and mocks: people leave, the leader dies, and the provider fails."""
+"""docs/tailnet/oidc.md with Keycloak and mocks: people leave, the leader dies, and the provider fails."""
 
 import base64
 import html

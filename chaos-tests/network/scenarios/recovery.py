@@ -95,7 +95,7 @@ class Production:
         self.context.results.seconds("until the other side has stopped", time.monotonic() - began, STOPS_WITHIN_SECS)
         for machine in machines:
             report = machine.run(f"cat {DATA}/quarantine.txt")
-            require(report, code, "hsraft data set-aside")
+            require(report, code, "hsraft member data set-aside")
             self.announced += report
 
     def follow_plan(self, survivor: Machine, expected: str, flags: str = "") -> None:
@@ -176,7 +176,7 @@ def keep_longer_log(context: Context) -> None:
         raise ScenarioError("the survivor's log is not the longer one")
     in_parallel(Machine.switch_off, others)
     net.network.heal()
-    net.follow_plan(survivor, "hsraft snapshot restore")
+    net.follow_plan(survivor, "hsraft backup restore")
     net.require_users(survivor, "majority")
     in_parallel(Machine.switch_on, others)
     net.await_stop(others, "HSR-3042")
@@ -196,7 +196,7 @@ def replace_running_majority(through_bucket: bool, context: Context) -> None:
         survivor.run(_with_credentials(f"{RESTORE} --data-dir {DATA} --name {survivor.name} && systemctl start hsraft"))
         cluster.wait_until_connected([survivor])
     else:
-        net.follow_plan(survivor, "hsraft recover --force-new-cluster")
+        net.follow_plan(survivor, "hsraft cluster recover --force-new-cluster")
     net.create_users(survivor, "successor", 3)
     net.await_backup(survivor)
     net.create_users(majority[0], "abandoned", 5)

@@ -1,4 +1,4 @@
-"""docs/cluster/relay-hosts.md: two relay hosts carry all relayed traffic, while members and one of them fail."""
+"""docs/cluster/derp.md: two relay hosts carry all relayed traffic, while members and one of them fail."""
 
 import time
 from collections.abc import Sequence

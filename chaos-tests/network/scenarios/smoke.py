@@ -1,23 +1,29 @@
 """The one scenario that CI runs. Its machine is busy, so it checks what happens, and sets no goals for how fast."""
 
 import time
+from functools import partial
 
 import cluster
+from bucket import Bucket
 from probes import Probe, answering
 from scenarios.context import Context
 from scenarios.failover import GIVE_UP_SECS
 from scenarios.tailnet import OWNER, VARIANTS, Tailnet
+from system import wait_until
 from writer import Writer
 
 OPEN_PORT = 7000
 REVOKED_PORT = 7001
 # A client notices that its member has vanished after 120 s.
 MOVED_SECS = 180
+BUCKET_HOST_NUMBER = 84
 
 
 def run(context: Context) -> None:
     """The leader vanishes with the map stream of one client; another client is at a follower."""
     tailnet, results, writer = Tailnet(context, VARIANTS["70ms-leader"]), context.results, Writer()
+    host = tailnet.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup)
+    tailnet.others[0].run(Bucket(host, context.cleanup).settings_command())
     with tailnet.fresh() as cleanup:
         source = tailnet.add_client(1, tailnet.others[0])
         destinations = {
@@ -51,3 +57,5 @@ def run(context: Context) -> None:
             Probe(newcomer, client.tailnet_address(), OPEN_PORT).expect(client)
     cluster.wait_until_healthy(tailnet.members)
     results.count("acknowledged writes that are lost", writer.count_lost(tailnet.members), goal=0)
+    status = partial(tailnet.victim.attempt, "hsraft snapshot agent status")
+    wait_until("the bucket has a backup", lambda: it.stdout if (it := status()).returncode else None, MOVED_SECS, 1)

@@ -118,7 +118,7 @@ impl Simulation<'_> {
             PartialFailure::AllClocksAhead(by_ms) => {
                 self.step_all_clocks(by_ms)?;
                 self.step_all_clocks(-by_ms)?;
-                self.expect_cause(0, "hsraft clock reset")?;
+                self.expect_cause(0, "hsraft cluster clock reset")?;
                 self.send(victim, MemberCommand::Propose(Box::new(Command::ResetClock)));
             }
             PartialFailure::LongPause(by_ms) => self.step_all_clocks(by_ms)?,

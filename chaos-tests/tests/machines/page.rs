@@ -28,16 +28,16 @@ const PRINTED: [(&str, &str); 4] = [
 /// Commands that only report. Like a reader, the test repeats them until they show what the page shows.
 const REPORTS: [&str; 7] = [
     "hsraft status",
-    "hsraft members",
+    "hsraft member list",
     "hsraft nodes list",
-    "hsraft snapshot agent status",
-    "hsraft snapshot list",
-    "hsraft upgrade status",
+    "hsraft backup status",
+    "hsraft backup list",
+    "hsraft cluster upgrade status",
     "tailscale --socket=lab/client.sock status",
 ];
 
 /// Commands whose hints the pages show. They print them only on a terminal.
-const WITH_HINTS: [&str; 2] = ["hsraft token create", "hsraft preauthkeys create"];
+const WITH_HINTS: [&str; 2] = ["hsraft member token create", "hsraft preauthkeys create"];
 
 /// Only a test that hangs gets this far. A client may need two minutes to notice that its server's host has vanished.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(300);

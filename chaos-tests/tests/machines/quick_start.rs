@@ -38,9 +38,9 @@ fn the_quick_start_survives_the_loss_of_its_leader() {
     shell.wait_for("", "hsraft nodes list -o json", &|nodes| nodes.contains("\"online\": true"));
 
     // The page tells the reader to look up the leader, and continues with hs1.
-    shell.wait_for("", "hsraft transfer-leader --to hs1", &|_| true);
+    shell.wait_for("", "hsraft member transfer-leader --to hs1", &|_| true);
     page.follow("Kill the leader");
-    let leader = json("hsraft members")["summary"]["leader"].clone();
+    let leader = json("hsraft member list")["summary"]["leader"].clone();
     assert!(leader == "hs2" || leader == "hs3", "{leader}");
     let has_new_name = |status: &str| status.contains("\"DNSName\": \"survivor.");
     shell.wait_for("", "tailscale --socket=lab/client.sock status --json", &has_new_name);

@@ -1,11 +1,20 @@
-//! Every `hsraft` command line in a page uses subcommands and flags that exist.
+//! Every `hsraft` command line in a page uses subcommands and flags that exist, and advice has no old spelling.
 
 use clap::{Arg, Command};
+use cli::old_syntax::{MOVED, accept_old_syntax};
 
 use super::page::{self, Page};
 
 /// What can precede a command on its line.
 const BEFORE: [&str; 5] = ["|", "&&", "||", "sudo", "$("];
+
+/// These describe what earlier versions accept.
+const WITH_OLD_SPELLINGS: [&str; 2] = ["CHANGELOG.md", "cluster/upgrades.md"];
+
+/// The names that commands had at the top level.
+fn old_names() -> impl Iterator<Item = &'static str> {
+    MOVED.iter().flat_map(|(_, names)| names.iter().copied()).chain(["snapshot", "config"])
+}
 
 /// The arguments of each call of `hsraft` in a line of shell.
 fn calls(line: &str, root: &Command) -> Vec<Vec<String>> {
@@ -15,7 +24,9 @@ fn calls(line: &str, root: &Command) -> Vec<Vec<String>> {
     for at in (0..words.len()).filter(|at| words[*at] == "hsraft") {
         let is_command = at == 0 || BEFORE.contains(&words[at - 1].as_str());
         // Elsewhere it may name a unit, a container or a user: `docker exec hs1 hsraft status`, `systemctl stop hsraft`.
-        let has_subcommand = words.get(at + 1).is_some_and(|word| root.find_subcommand(word).is_some());
+        let has_subcommand = words
+            .get(at + 1)
+            .is_some_and(|word| root.find_subcommand(word).is_some() || old_names().any(|old| old == word));
         let before = words[..at].last().map_or("", String::as_str);
         let is_name = before == "exec" || (before.starts_with('-') && before != "--");
         if is_command || (has_subcommand && !is_name) {
@@ -64,7 +75,17 @@ fn faults(page: &Page) -> Vec<String> {
         page.blocks.iter().filter(|block| block.language == "sh").map(|block| block.text.replace("\\\n", " "));
     let scripts: Vec<String> = scripts.chain(page.code_spans.iter().cloned()).collect();
     let calls = scripts.iter().flat_map(|script| script.lines()).flat_map(|line| calls(line, &root));
-    calls.filter_map(|words| Some(format!("{} in: hsraft {}", unknown_word(&root, &words)?, words.join(" ")))).collect()
+    let fault = |words: &[String]| {
+        let is_old = words.first().is_some_and(|word| old_names().any(|old| old == word));
+        if is_old && !WITH_OLD_SPELLINGS.iter().any(|name| page.path.ends_with(name)) {
+            return Some("an old spelling".to_owned());
+        }
+        let line =
+            accept_old_syntax(["hsraft"].into_iter().chain(words.iter().map(String::as_str)).map(Into::into).collect());
+        let current = Vec::from_iter(line.iter().skip(1).map(|word| word.to_string_lossy().into_owned()));
+        unknown_word(&root, if is_old { &current } else { words }).map(str::to_owned)
+    };
+    calls.filter_map(|words| Some(format!("{} in: hsraft {}", fault(&words)?, words.join(" ")))).collect()
 }
 
 #[test]
@@ -79,10 +100,40 @@ fn commands_in_pages_exist() {
 #[test]
 fn unknown_subcommands_and_flags_are_reported() {
     let page = Page::parse(
-        "`hsraft member fire` `hsraft nodes list --user alice`\n```sh\nKEY=$(hsraft apikeys create \\\n  --forever)\n\
+        "`hsraft member fire` `hsraft drain` `hsraft nodes list --user alice`\n```sh\nKEY=$(hsraft apikeys create \\\n  --forever)\n\
          systemctl restart hsraft && hsraft -o json status | jq -r .x  # hsraft is up\ndocker exec hs1 hsraft status now\n```",
     );
-    let expected =
-        ["--forever in: hsraft apikeys create --forever", "now in: hsraft status now", "fire in: hsraft member fire"];
+    let expected = [
+        "--forever in: hsraft apikeys create --forever",
+        "now in: hsraft status now",
+        "fire in: hsraft member fire",
+        "an old spelling in: hsraft drain",
+    ];
     assert_eq!(faults(&page), expected);
+}
+
+#[test]
+fn messages_advise_no_old_spelling() {
+    let is_product = |name: &str| {
+        let is_source = [".rs", ".ts", ".svelte", ".zh-CN.txt"].iter().any(|ending| name.ends_with(ending));
+        is_source && name.contains("/src/") && !name.contains("tests")
+    };
+    let old = Vec::from_iter(old_names().map(|name| format!("hsraft {name}")));
+    let mut found = Vec::new();
+    for file in page::repository_files() {
+        let name = file.strip_prefix(page::root()).unwrap().to_string_lossy().into_owned();
+        if !is_product(&name) {
+            continue;
+        }
+        // Texts that a release has stored, the labels from which keys are derived and an issuer's name never change.
+        let is_fixed = |line: &str| ["released \"", "b\"hsraft ", "\"hsraft relay"].iter().any(|it| line.contains(it));
+        for line in page::read(&file).lines().filter(|line| !is_fixed(line)) {
+            let ends_word =
+                |rest: &str| !rest.starts_with(|letter: char| letter.is_ascii_alphanumeric() || letter == '-');
+            if old.iter().any(|command| line.split(command).skip(1).any(ends_word)) {
+                found.push(format!("{name}: {}", line.trim()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
 }

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use super::page::{self, Page, root};
 
 /// Every page in these directories of `docs/` has a translation.
-const TRANSLATED: [&str; 3] = ["get-started", "cluster", "incidents"];
+const TRANSLATED: [&str; 4] = ["get-started", "tailnet", "cluster", "incidents"];
 /// How a command or flag within a sentence begins.
 const COMMANDS: [&str; 10] =
     ["hsraft ", "tailscale ", "systemctl ", "journalctl ", "curl ", "install ", "mv ", "make ", "cargo ", "--"];
@@ -79,7 +79,8 @@ fn translations_have_the_same_sections_and_commands() {
 
 #[test]
 fn commands_are_compared_without_their_comments() {
-    let page =
-        Page::parse("Run `hsraft\nstatus` on `hs1`（HSR-2001）:\n```sh\n# first\nhsraft  drain hs2   # 排空\n```\n");
-    assert_eq!(Vec::from_iter(literals(&page)), ["HSR-2001", "hsraft drain hs2", "hsraft status"]);
+    let page = Page::parse(
+        "Run `hsraft\nstatus` on `hs1`（HSR-2001）:\n```sh\n# first\nhsraft  member drain hs2   # 排空\n```\n",
+    );
+    assert_eq!(Vec::from_iter(literals(&page)), ["HSR-2001", "hsraft member drain hs2", "hsraft status"]);
 }

@@ -212,7 +212,10 @@ async fn a_shell_waits_for_a_person() {
         tokio::time::timeout(Duration::from_secs(60), held.wait_with_output()).await.expect("it goes on").unwrap();
     let actual = String::from_utf8_lossy(&ended.stderr).into_owned();
     assert!(String::from_utf8_lossy(&ended.stdout).contains("let-in"), "{actual}");
-    assert!(actual.contains(&format!("hsraft ssh approve {id}")), "the connecting person is told what to do: {actual}");
+    assert!(
+        actual.contains(&format!("hsraft auth ssh approve {id}")),
+        "the connecting person is told what to do: {actual}"
+    );
 
     let again = tokio::time::timeout(Duration::from_secs(60), shell("echo at-once").output()).await;
     let again = again.expect("the approval is remembered").unwrap();

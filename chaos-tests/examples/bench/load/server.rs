@@ -1,10 +1,6 @@
 //! The control server under load, hsraft or Headscale, with the same users, keys and policy.
 
-use std::{
-    path::{Path, PathBuf},
-    process::Stdio,
-    time::Duration,
-};
+use std::{path::Path, process::Stdio, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use chaos_tests::{
@@ -44,9 +40,8 @@ pub struct ControlServer {
 }
 
 impl ControlServer {
-    /// `program`: none for the one under test.
-    pub async fn hsraft(members: usize, program: Option<PathBuf>) -> Result<ControlServer> {
-        let plan = ClusterPlan { members, program, ..ClusterPlan::three() };
+    pub async fn hsraft(members: usize) -> Result<ControlServer> {
+        let plan = ClusterPlan { members, ..ClusterPlan::three() };
         let mut cluster = ProcessCluster::prepared(plan, ClusterNetwork::Loopback).await?;
         let tls = tls::enable(&mut cluster)?;
         cluster.go().await?;

@@ -117,17 +117,15 @@ impl Network {
         self.set_queues(&format!("tbf rate {mbit}mbit burst {burst} latency {queue_ms}ms")).await
     }
 
-    /// Bytes with all headers, and dropped packets; the average of these members' uplinks.
-    pub async fn sent(&self, members: &[usize]) -> Result<[f64; 2]> {
-        let mut sums = [0.0; 2];
+    /// Bytes with all headers; the average of these members' uplinks.
+    pub async fn sent(&self, members: &[usize]) -> Result<f64> {
+        let mut sum = 0.0;
         for at in members {
             let queues: Value =
                 serde_json::from_str(&shell(&format!("tc -n gateway{at} -s -j qdisc show dev uplink")).await?)?;
-            for (sum, name) in sums.iter_mut().zip(["bytes", "drops"]) {
-                *sum += queues[0][name].as_f64().with_context(|| format!("tc shows no {name}"))?;
-            }
+            sum += queues[0]["bytes"].as_f64().context("tc shows no bytes")?;
         }
-        Ok(sums.map(|sum| sum / members.len() as f64))
+        Ok(sum / members.len() as f64)
     }
 
     async fn set_queues(&self, queue: &str) -> Result<()> {

@@ -17,7 +17,7 @@ use tokio::{
     time::{Instant, interval, sleep, sleep_until},
 };
 
-use crate::{product::percentile, table::ResultTable};
+use crate::table::{ResultTable, percentile, tail};
 
 const WRITE_EVERY: Duration = Duration::from_millis(200);
 const PACKET_BYTES: usize = 1280;
@@ -76,17 +76,17 @@ impl Traffic {
 
 impl TrafficResult {
     pub fn record(mut self, table: &mut ResultTable) {
-        let [median, longest] = [0.5, 1.0].map(|share| percentile(&mut self.write_secs, share));
+        table.record("Failed writes", self.failed_writes as f64, tail(0.0));
         table.record(
-            "Writes: failed; median; longest",
-            format!("{}; {median:.2} s; {longest:.2} s", self.failed_writes),
+            "Longest write, which includes the election (s)",
+            percentile(&mut self.write_secs, 1.0),
+            tail(1.0),
         );
         let lost = 100.0 * (self.packets - self.packet_secs.len()) as f64 / self.packets as f64;
+        table.record("Relayed packets that were lost or a second late (%)", lost, tail(2.0));
         let [median, p99] = [0.5, 0.99].map(|share| percentile(&mut self.packet_secs, share) * 1e3);
-        table.record(
-            "Relayed packets: lost or 1 s late; median; p99",
-            format!("{lost:.1} %; {median:.0} ms; {p99:.0} ms"),
-        );
+        table.record("Relayed packets: median latency (ms)", median, tail(20.0));
+        table.record("Relayed packets: p99 of the latency (ms)", p99, tail(200.0));
     }
 }
 
