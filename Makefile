@@ -26,7 +26,7 @@ MINUTES ?= 480
 unexport MINUTES SUITE PART SINCE
 
 .PHONY: help run stop check test night test-release suite suites features lint lint-rust lint-scripts lint-dependencies audit \
-	package release test-package old-package network soak keycloak bench sim torture fuzz
+	package release site test-package old-package network soak keycloak bench sim torture fuzz
 
 help:
 	@echo "make run      build hsraft and start a three-member cluster on this machine; a second run keeps its data"
@@ -42,10 +42,11 @@ help:
 	@echo "make audit    check dependencies against the RustSec advisory database (needs the internet)"
 	@echo "make package  build a .deb, an .rpm and a .tar.gz in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles"
 	@echo "make release  build the packages and the container image of the checked-out tag in dist/release/"
+	@echo "make site     build the manual as a site in dist/site, and check its links (needs Node.js)"
 	@echo "make network  test the package with real clients on machines with delay, NAT and slow links (root; hours)"
 	@echo "make soak     run five members of the package under load and random faults; the report is in soak.md (root; two hours)"
 	@echo "make keycloak install Keycloak and run it at http://127.0.0.1:$(KEYCLOAK_PORT), with the user and password admin"
-	@echo "make bench    measure failover on limited uplinks, 10,000 clients, services and the relay (about half an hour)"
+	@echo "make bench    compare the speed with that of the previous release, and update performance.md (minutes); BENCH=all takes hours"
 	@echo "make torture  kill, isolate and corrupt real members; the report is in torture.txt (half an hour)"
 	@echo "make fuzz     run each parser under libFuzzer for ten minutes; FUZZ=\"60 policy\" sets the time and targets"
 	@echo "make sim      run 200 seeds of the simulation (minutes)"
@@ -118,6 +119,9 @@ package:
 release:
 	@deploy/release/build.sh
 
+site:
+	@deploy/site/build.sh
+
 # The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. They install the released
 # program, or DEB=FILE. The scenario `upgrade` begins with the package of OLD_RELEASE, or with OLD_DEB=FILE.
 NETWORK ?= --jobs 2 --report network.md all
@@ -156,16 +160,18 @@ keycloak:
 	KC_BOOTSTRAP_ADMIN_USERNAME=admin KC_BOOTSTRAP_ADMIN_PASSWORD=admin \
 		"$$folder/bin/kc.sh" start-dev --http-host 127.0.0.1 --http-port $(KEYCLOAK_PORT)
 
-# BENCH=all runs every benchmark, and BASELINE=PROGRAM measures another hsraft beside the released one.
-BENCH ?= failover capacity load services relay
+# BENCH=all runs every benchmark. The baseline is the program of OLD_RELEASE, or BASELINE=PROGRAM. With PAGE= the manual stays as it is.
+BENCH ?= idle load relay
+PAGE ?= docs/reference/performance.md
 
 bench:
-	@$(PREPARE) tc=iproute2 python3=python3 faketime=faketime
+	@$(PREPARE) tc=iproute2 python3=python3 faketime=faketime dpkg-deb=dpkg
 	@$(ROCKSDB)
 	@bench="$$($(PROGRAM) bench)"; \
 	program="$(RELEASED)"; \
+	baseline="$(or $(BASELINE),$$(deploy/package/old-release.sh --program $(OLD_RELEASE)))"; \
 	ulimit -n "$$(ulimit -H -n)"; \
-	for what in $(BENCH); do HSRAFT_BIN="$$program" "$$bench" $$what; done
+	HSRAFT_BIN="$$program" "$$bench" compare --baseline "$$baseline" $(if $(PAGE),--page "$(PAGE)") $(BENCH)
 
 fuzz:
 	@$(PREPARE)

@@ -12,7 +12,7 @@ hsraft:
       # Metrics need no authentication, so open this port to Prometheus only.
       metrics_listen_addr: 0.0.0.0:9090
 
-# Optional hosts that run only a relay: docs/cluster/relay-hosts.md
+# Optional hosts that run only a relay: docs/cluster/derp.md#add-a-relay-host
 hsraft_relays:
   hosts: {}
 

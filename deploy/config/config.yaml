@@ -213,8 +213,8 @@ cluster:
   # audit_rows: 10000
   # How long the audit log keeps the changes that people make, and the backup location keeps its copy. (shared)
   # audit_retention: 366d
-  # Serve the certificate that the cluster stores for this name. Upload it with hsraft cert set --cert FILE --key
-  # FILE.
+  # Serve the certificate that the cluster stores for this name. Upload it with hsraft cluster cert set --cert
+  # FILE --key FILE.
   # certificate_name: hs.example.com
   # URL that reaches only this member. The relay's host name is derived from it.
   # client_url: https://hs1.example.com

@@ -44,11 +44,11 @@ prepare_stop() { # SPAN
             *) say "${line#hsraft: }" ;;
             esac
         done
-        die 1 "$me is not ready to be stopped: hsraft restart exited without a result"
+        die 1 "$me is not ready to be stopped: hsraft member restart exited without a result"
     }
 }
 
-# For commands that need a stopped member, such as hsraft recover, where a volume can only be reached through its container.
+# For commands that need a stopped member, such as hsraft cluster recover, where a volume can only be reached through its container.
 pause_member() {
     mark "$paused"
     say "the container restarts, and $me stays stopped until: member resume"

@@ -22,7 +22,7 @@ services:
       HSRAFT_DNS_BASE_DOMAIN: ${BASE_DOMAIN:-tailnet.internal}
       HSRAFT_LISTEN_ADDR: ":8443"
       # The cluster obtains one certificate for all members. To use your own, replace these two variables with
-      # HSRAFT_CLUSTER_CERTIFICATE_NAME, mount the files, and run: docker exec hsraft hsraft cert set --cert … --key …
+      # HSRAFT_CLUSTER_CERTIFICATE_NAME, mount the files, and run: docker exec hsraft hsraft cluster cert set --cert … --key …
       HSRAFT_TLS_LETSENCRYPT_HOSTNAME: ${SERVER}
       HSRAFT_TLS_LETSENCRYPT_LISTEN: ":8080"
       # The DERP relay of this member.

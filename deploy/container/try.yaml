@@ -1,6 +1,6 @@
 # Runs a test cluster of three members on one host. Build the image first (build.sh or the Dockerfile), then run:
 #   docker compose -f try.yaml up -d
-#   docker compose -f try.yaml exec hs1 hsraft members
+#   docker compose -f try.yaml exec hs1 hsraft member list
 # Clients on this host log in at http://127.0.0.1:8081. To delete the cluster and its data: docker compose -f try.yaml down -v
 name: hsraft-try
 

@@ -146,7 +146,7 @@ start hs3
 wait "$hook" || fail "the hook failed although hs3 came back"
 logs hook "hs2 may be stopped: it is drained" || fail "the hook did not drain hs2"
 logs hs3 "replacing the former hs3" || fail "hs3 did not replace itself"
-exits 20 "another hsraft restart is running" in_pod hs2 member stop 1s
+exits 20 "another hsraft member restart is running" in_pod hs2 member stop 1s
 stop hs2
 start hs2
 eventually is_whole

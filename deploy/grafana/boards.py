@@ -369,9 +369,9 @@ ACCESS = dict(
                 "This dashboard shows where access was denied. Members count rejected logins, API keys and relay"
                 " connections. Nodes count the packets that the policy denies, but do not record their source."
                 " To find out why a connection is denied, run `hsraft policy why laptop web1:443`."
-                " To find out who changed the policy, run `hsraft audit tail`.",
+                " To find out who changed the policy, run `hsraft cluster audit tail`.",
                 "本仪表盘显示访问在何处被拒绝。成员统计被拒绝的登录、API 密钥和中继连接；节点统计被策略拒绝的数据包，但不记录其来源。"
-                "要查明连接被拒绝的原因，请运行 `hsraft policy why laptop web1:443`；要查看谁修改了策略，请运行 `hsraft audit tail`。",
+                "要查明连接被拒绝的原因，请运行 `hsraft policy why laptop web1:443`；要查看谁修改了策略，请运行 `hsraft cluster audit tail`。",
             ),
             width=24,
             height=4,
@@ -421,7 +421,7 @@ ACCESS = dict(
             ("SSH check requests", "SSH 确认请求"),
             [(or_zero("sum by (status) (" + rate("hsraft_machine_requests_total", 'path="ssh"') + ")"), "{{status}}")],
             unit="ops",
-            about=("To list the connections that await approval, run `hsraft ssh list`.", "运行 `hsraft ssh list` 可查看等待确认的连接。"),
+            about=("To list the connections that await approval, run `hsraft auth ssh list`.", "运行 `hsraft auth ssh list` 可查看等待确认的连接。"),
         ),
         lines(
             ("Packets denied by the policy, by destination node", "被策略拒绝的数据包（按目标节点）"),

@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # Builds the .deb of an earlier release from the history, once, into the cache, and prints its path: old-release.sh COMMIT
+# With --program before the commit, it prints the path of the unpacked program.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=deploy/build/common.sh
 source deploy/build/common.sh
 
+[ "$1" != --program ] || { unpack=yes && shift; }
 commit=$(git rev-parse --verify --quiet "$1^{commit}") || die "this clone has no commit $1; fetch it, or set OLD_DEB to a package"
 package=$(cache_directory)/releases/$commit.deb
 if [ ! -s "$package" ]; then
@@ -17,4 +19,9 @@ if [ ! -s "$package" ]; then
     install -D -m 644 "$work"/dist/*.deb "$package.tmp"
     mv "$package.tmp" "$package"
 fi
-echo "$package"
+if [ -n "${unpack:-}" ]; then
+    dpkg-deb --extract "$package" "${package%.deb}"
+    echo "${package%.deb}/usr/bin/hsraft"
+else
+    echo "$package"
+fi

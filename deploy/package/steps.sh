@@ -16,7 +16,7 @@ after_install() {
 
     if [ -d /run/systemd/system ] && systemctl --quiet is-active hsraft.service; then
         # Several hosts may be upgraded at the same time, so a restart here could cost the quorum.
-        echo "hsraft: the member is still running the previous version. To restart it safely, run: hsraft restart"
+        echo "hsraft: the member is still running the previous version. To restart it safely, run: hsraft member restart"
     elif [ -e /var/lib/hsraft-relay/relay.json ]; then
         echo "hsraft: this is a relay host. To use this version, run: systemctl restart hsraft-relay"
     elif [ -e /var/lib/hsraft/identity ]; then

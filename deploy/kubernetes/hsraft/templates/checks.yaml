@@ -39,5 +39,5 @@ in the last lines of its container's log, which are part of the pod's status. */
 {{- end }}
 {{- end }}
 {{- if $voting }}
-{{- fail (printf "replicas=%d would stop members that still vote, which can cost the quorum. First run `hsraft leave --force` in each of: %s" $replicas (join ", " $voting)) }}
+{{- fail (printf "replicas=%d would stop members that still vote, which can cost the quorum. First run `hsraft member leave --force` in each of: %s" $replicas (join ", " $voting)) }}
 {{- end }}

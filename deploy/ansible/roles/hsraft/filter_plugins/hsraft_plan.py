@@ -28,7 +28,7 @@ def plan(hosts, seen, replace=""):
         told = "; ".join(f"{', '.join(names)}: cluster {cluster}" for cluster, names in clusters.items())
         answer["stop"] = (
             f"these hosts belong to different clusters ({told}); nothing was changed; remove the hosts of the other cluster "
-            "from the inventory, or run on each of them: hsraft leave --wipe"
+            "from the inventory, or run on each of them: hsraft member leave --wipe"
         )
         return answer
 
