@@ -186,7 +186,12 @@ fn listen(addr: SocketAddr, silent_peer: KeepAlivePolicy) -> io::Result<Box<dyn 
     let (socket, _) = bind(addr, socket2::Type::STREAM).map_err(|error| explain_port(error, addr.port()))?;
     socket.listen(4096)?;
     let listener = tokio::net::TcpListener::from_std(socket.into())?;
-    Ok(Box::new(RealListener { listener, silent_peer }))
+    Ok(Box::new(RealListener {
+        listener,
+        silent_peer,
+        #[cfg(target_os = "linux")]
+        checker: bounded_backoff::Checker::start(),
+    }))
 }
 
 /// A bound socket, and its address. As in Go, `0.0.0.0` and `[::]` both take callers of both families, and of IPv4 on a
@@ -230,6 +235,8 @@ fn canonical(addr: SocketAddr) -> SocketAddr {
 struct RealListener {
     listener: tokio::net::TcpListener,
     silent_peer: KeepAlivePolicy,
+    #[cfg(target_os = "linux")]
+    checker: bounded_backoff::Checker,
 }
 
 impl Listener for RealListener {
@@ -242,10 +249,7 @@ impl Listener for RealListener {
             }
             #[cfg(target_os = "linux")]
             if let Some(limit) = self.silent_peer.unanswered.filter(|_| self.silent_peer == KeepAlivePolicy::CLIENTS) {
-                return Ok((
-                    Box::new(bounded_backoff::BoundedBackoff::new(stream, limit)) as BoxStream,
-                    canonical(from),
-                ));
+                return Ok((Box::new(self.checker.watch(stream, limit)) as BoxStream, canonical(from)));
             }
             Ok((Box::new(stream) as BoxStream, canonical(from)))
         })

@@ -8,6 +8,7 @@ use std::{
     io::{self, IoSlice},
     os::fd::AsRawFd,
     pin::Pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::{Context, Poll},
     time::Duration,
 };
@@ -16,19 +17,29 @@ use nix::libc;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::TcpStream,
-    time::{Instant, Sleep, sleep},
+    sync::mpsc,
+    time::{Instant, sleep},
 };
 
 /// Until then, the kernel's own pauses are short enough.
-const FIRST_CHECK: Duration = Duration::from_secs(4);
+const FIRST_CHECK: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The longest pause. If no check runs for this long while the client is silent, the kernel ends the connection.
 const AHEAD: Duration = Duration::from_secs(5);
 
+/// One task checks all sockets of a listener. A timer in each would wake every connection again after each map update.
+#[derive(Clone)]
+pub(super) struct Checker(mpsc::UnboundedSender<Weak<Mutex<Socket>>>);
+
 pub(super) struct BoundedBackoff {
+    socket: Arc<Mutex<Socket>>,
+    checker: Checker,
+}
+
+struct Socket {
     stream: TcpStream,
     limit: Duration,
-    /// Absent while all is acknowledged, so that an idle connection has no timer.
+    /// Present exactly while the checker has the socket, so that an idle connection costs nothing.
     unacknowledged: Option<Unacknowledged>,
 }
 
@@ -40,53 +51,79 @@ struct Unacknowledged {
     /// When that check was, and how much of `written` came after it.
     last_check: (Instant, usize),
     is_shortened: bool,
-    check: Pin<Box<Sleep>>,
+    first_check: Instant,
+}
+
+impl Checker {
+    /// The task ends with the listener and its last connection.
+    pub(super) fn start() -> Checker {
+        let (checker, mut arrivals) = mpsc::unbounded_channel::<Weak<Mutex<Socket>>>();
+        tokio::spawn(async move {
+            while let Some(first) = arrivals.recv().await {
+                let mut sockets = vec![first];
+                while !sockets.is_empty() {
+                    sleep(CHECK_EVERY).await;
+                    sockets.extend(std::iter::from_fn(|| arrivals.try_recv().ok()));
+                    let now = Instant::now();
+                    sockets.retain(|socket| socket.upgrade().is_some_and(|socket| lock(&socket).check(now)));
+                }
+            }
+        });
+        Checker(checker)
+    }
+
+    /// `limit` is the timeout that the socket has.
+    pub(super) fn watch(&self, stream: TcpStream, limit: Duration) -> BoundedBackoff {
+        let socket = Arc::new(Mutex::new(Socket { stream, limit, unacknowledged: None }));
+        BoundedBackoff { socket, checker: self.clone() }
+    }
 }
 
 impl BoundedBackoff {
-    /// `limit` is the timeout that the socket has.
-    pub(super) fn new(stream: TcpStream, limit: Duration) -> BoundedBackoff {
-        BoundedBackoff { stream, limit, unacknowledged: None }
-    }
-
-    fn note_write(&mut self, result: &Poll<io::Result<usize>>, context: &mut Context<'_>) {
+    fn track(&self, write: impl FnOnce(Pin<&mut TcpStream>) -> Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        let mut socket = lock(&self.socket);
+        let result = write(Pin::new(&mut socket.stream));
         if let Poll::Ready(Ok(bytes @ 1..)) = result {
-            let begin = || Unacknowledged {
-                since: Instant::now(),
-                written: 0,
-                last_check: (Instant::now(), 0),
-                is_shortened: false,
-                check: Box::pin(sleep(FIRST_CHECK)),
-            };
-            let pending = self.unacknowledged.get_or_insert_with(begin);
-            pending.written = pending.written.saturating_add(*bytes);
-            pending.last_check.1 = pending.last_check.1.saturating_add(*bytes);
+            let pending = socket.unacknowledged.get_or_insert_with(|| {
+                // This fails only when the runtime shuts down.
+                let _ = self.checker.0.send(Arc::downgrade(&self.socket));
+                let now = Instant::now();
+                let first_check = now + FIRST_CHECK;
+                Unacknowledged { since: now, written: 0, last_check: (now, 0), is_shortened: false, first_check }
+            });
+            pending.written = pending.written.saturating_add(bytes);
+            pending.last_check.1 = pending.last_check.1.saturating_add(bytes);
         }
-        self.poll_check(context);
+        result
     }
+}
 
-    fn poll_check(&mut self, context: &mut Context<'_>) {
-        while let Some(pending) = &mut self.unacknowledged
-            && pending.check.as_mut().poll(context).is_ready()
-        {
+impl Socket {
+    /// Returns whether it needs another check.
+    fn check(&mut self, now: Instant) -> bool {
+        if let Some(pending) = self.unacknowledged.as_mut().filter(|pending| pending.first_check <= now) {
             let queued = queued_bytes(&self.stream);
             if queued <= pending.last_check.1 {
                 pending.since = pending.last_check.0;
             }
-            let timeout = pending.since.elapsed() + AHEAD;
+            let timeout = now - pending.since + AHEAD;
             let is_stuck = queued >= pending.written && timeout < self.limit;
             if is_stuck || pending.is_shortened {
                 // This fails only for a socket that has ended, which its reader notices.
                 let timeout = if is_stuck { timeout } else { self.limit };
                 let _ = socket2::SockRef::from(&self.stream).set_tcp_user_timeout(Some(timeout));
             }
-            (pending.is_shortened, pending.written, pending.last_check) = (is_stuck, queued, (Instant::now(), 0));
-            pending.check.as_mut().reset(Instant::now() + CHECK_EVERY);
+            (pending.is_shortened, pending.written, pending.last_check) = (is_stuck, queued, (now, 0));
             if queued == 0 {
                 self.unacknowledged = None;
             }
         }
+        self.unacknowledged.is_some()
     }
+}
+
+fn lock(socket: &Mutex<Socket>) -> MutexGuard<'_, Socket> {
+    socket.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What the socket has taken and its peer has not acknowledged; 0 if that cannot be told.
@@ -98,43 +135,38 @@ fn queued_bytes(stream: &TcpStream) -> usize {
 }
 
 impl AsyncRead for BoundedBackoff {
-    fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.poll_check(context);
-        Pin::new(&mut self.stream).poll_read(context, into)
+    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut lock(&self.socket).stream).poll_read(context, into)
     }
 }
 
 impl AsyncWrite for BoundedBackoff {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let result = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.note_write(&result, context);
-        result
+    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.track(|stream| stream.poll_write(context, bytes))
     }
 
     fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let result = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
-        self.note_write(&result, context);
-        result
+        self.track(|stream| stream.poll_write_vectored(context, parts))
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        lock(&self.socket).stream.is_write_vectored()
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut lock(&self.socket).stream).poll_flush(context)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut lock(&self.socket).stream).poll_shutdown(context)
     }
 }
 
-impl Drop for BoundedBackoff {
+impl Drop for Socket {
     /// The kernel goes on sending what is left.
     fn drop(&mut self) {
         if self.unacknowledged.as_ref().is_some_and(|pending| pending.is_shortened) {
@@ -159,7 +191,7 @@ mod tests {
     /// The socket's timeout after the next check.
     async fn next_timeout(stream: &mut BoundedBackoff) -> Duration {
         assert!(timeout(CHECK_EVERY, stream.read_u8()).await.is_err());
-        socket2::SockRef::from(&stream.stream).tcp_user_timeout().unwrap().unwrap()
+        socket2::SockRef::from(&lock(&stream.socket).stream).tcp_user_timeout().unwrap().unwrap()
     }
 
     #[tokio::test(start_paused = true)]
@@ -169,7 +201,7 @@ mod tests {
         let (accepted, _) = listener.accept().unwrap();
         accepted.set_nonblocking(true).unwrap();
         socket2::SockRef::from(&accepted).set_tcp_user_timeout(Some(LIMIT)).unwrap();
-        let mut stream = BoundedBackoff::new(TcpStream::from_std(accepted).unwrap(), LIMIT);
+        let mut stream = Checker::start().watch(TcpStream::from_std(accepted).unwrap(), LIMIT);
         let mut written = stream.write(&[0; 65_536]).await.unwrap();
         let began = Instant::now();
         while let Ok(bytes) = timeout(Duration::from_millis(1), stream.write(&[0; 65_536])).await {
@@ -186,8 +218,15 @@ mod tests {
         assert_eq!(next_timeout(&mut stream).await, LIMIT);
 
         peer.read_exact(&mut vec![0; written]).unwrap();
-        while stream.unacknowledged.is_some() {
+        while lock(&stream.socket).unacknowledged.is_some() {
             assert_eq!(next_timeout(&mut stream).await, LIMIT);
         }
+
+        // The checker takes the socket up again, and does not keep it open.
+        while timeout(Duration::from_millis(1), stream.write(&[0; 65_536])).await.is_ok() {}
+        sleep(FIRST_CHECK + 10 * CHECK_EVERY).await;
+        assert!(next_timeout(&mut stream).await < LIMIT);
+        drop(stream);
+        peer.read_to_end(&mut Vec::new()).unwrap();
     }
 }
