@@ -1,6 +1,14 @@
 //! The API over HTTP/1.1 and HTTP/2, and a port of its own for gRPC.
 
-use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use axum::{body::Body as AnyBody, extract::ConnectInfo};
 use futures::FutureExt;
@@ -8,13 +16,14 @@ use http::{HeaderValue, Request, Response, StatusCode, header};
 use hyper::{body::Incoming, server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::ServerConfig;
+use tokio::time::sleep;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tower::ServiceExt;
 use world::{BoxStream, Listener};
 
 use super::{
-    ConnectionLimiter, ShutdownSignals, accept, authority,
+    ConnectionLimiter, LAST_CONNECTIONS, ShutdownSignals, accept, authority,
     http_version::{self, HttpStream},
     with_security_headers,
 };
@@ -97,11 +106,10 @@ pub async fn http_1<F: Future<Output = Response<AnyBody>>>(
     limits: &ServerLimits,
     stop: CancellationToken,
 ) {
-    let leaving = stop.clone();
+    let is_last = &AtomicBool::new(stop.is_cancelled());
     let service = service_fn(move |request| {
-        let leaving = leaving.clone();
         answer(request).map(move |mut answer| {
-            if leaving.is_cancelled() && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
+            if is_last.load(Ordering::Relaxed) && answer.status() != StatusCode::SWITCHING_PROTOCOLS {
                 answer.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             }
             Ok::<_, Infallible>(answer)
@@ -109,15 +117,19 @@ pub async fn http_1<F: Future<Output = Response<AnyBody>>>(
     });
     let connection = super::http(limits).serve_connection(TokioIo::new(stream), service).with_upgrades();
     let mut connection = std::pin::pin!(connection);
+    let closing = async {
+        stop.cancelled().await;
+        // A caller that is told to close connects again at once, and a listener that closes just then resets the connection.
+        sleep(2 * LAST_CONNECTIONS).await;
+        is_last.store(true, Ordering::Relaxed);
+        sleep(LAST_ANSWERS).await;
+    };
     let ended = tokio::select! { biased;
         ended = connection.as_mut() => ended,
-        () = stop.cancelled() => match tokio::time::timeout(LAST_ANSWERS, connection.as_mut()).await {
-            Ok(ended) => ended,
-            Err(_) => {
-                // The request under way is answered, an idle connection closes.
-                connection.as_mut().graceful_shutdown();
-                connection.await
-            }
+        () = closing => {
+            // The request under way is answered, an idle connection closes.
+            connection.as_mut().graceful_shutdown();
+            connection.await
         }
     };
     if let Err(error) = ended {

@@ -6,7 +6,7 @@ use std::{
     os::unix::net::UnixStream,
 };
 
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 
 use crate::{
     common::{Member, within},
@@ -76,4 +76,27 @@ async fn a_grpc_write_in_the_accept_queue_is_answered() {
         let (code, message, _) = within(answer).await.unwrap();
         assert_eq!(code, "0", "gRPC port: {is_grpc_port}: {message}");
     }
+}
+
+/// Otherwise its next connection could arrive just when the port closes, and be reset with the request in it.
+#[tokio::test]
+async fn a_caller_is_told_to_close_its_connection_only_when_the_port_is_closed() {
+    let folder = tempfile::tempdir().unwrap();
+    let member = Member::start_with_api_listeners(&folder.path().join("s")).await;
+    let address = member.server.client_addr();
+    let mut stream = tokio::io::BufReader::new(world::real::world().net.connect(&address.to_string()).await.unwrap());
+    let mut is_told_to_close = async || {
+        stream.write_all(b"HEAD /key HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            assert_ne!(stream.read_line(&mut head).await.unwrap(), 0, "closed without an answer");
+        }
+        head.contains("connection: close")
+    };
+    assert!(!is_told_to_close().await);
+    let caller = async {
+        while !is_told_to_close().await {}
+        assert_eq!(TcpStream::connect(address).unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused);
+    };
+    within(async { tokio::join!(member.server.drain(), caller) }).await;
 }
