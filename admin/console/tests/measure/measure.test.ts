@@ -86,15 +86,18 @@ test('speed', async () => {
     return took;
   });
   print(`transferred until then: at most ${Math.round(bytes / 1000)} KB`);
-  await rounds('overview, empty cache', async () => {
-    const tab = await newTab(browser, { storageState });
-    await tab.goto(`${lab.url()}/version`);
-    await sleep(2_500);
-    await tab.goto(`${lab.url()}/console/`, { waitUntil: 'commit' });
-    const took = (await shownAt(tab, '.online header a', ' of ')) - (await tab.evaluate(() => performance.timeOrigin));
-    await tab.context().close();
-    return took;
-  });
+  for (const [locale, title] of Object.entries({ 'en-GB': '[a-z]', 'zh-CN': '在线' })) {
+    await rounds(`overview, ${locale}, empty cache`, async () => {
+      const tab = await newTab(browser, { storageState, locale });
+      await tab.goto(`${lab.url()}/version`);
+      await sleep(2_500);
+      await tab.goto(`${lab.url()}/console/`, { waitUntil: 'commit' });
+      const shown = await shownAt(tab, '.online header', `${title}[^]*[1-9]`);
+      const took = shown - (await tab.evaluate(() => performance.timeOrigin));
+      await tab.context().close();
+      return took;
+    });
+  }
   await rounds('search', async (round) => {
     const name = nameOf(MACHINES - 1 - round);
     const shown = shownAt(page, '#machine-0', name);

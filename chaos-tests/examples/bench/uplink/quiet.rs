@@ -61,6 +61,7 @@ pub async fn run_traffic(TrafficArguments { nodes }: TrafficArguments) -> Result
     let (mut network, mut table) = (Network::new(MEMBERS.len()).await?, ResultTable::default());
     table.begin_run(format!("{} nodes", number(nodes.into())));
     let (_cluster, server) = start_cluster(&mut network, 0, Shape::Teams).await?;
+    let started = Instant::now();
     let (fleet, keys) = (Fleet::new(server.addresses.clone(), server.tls.clone()).await?, server.populate().await?);
     let counters = Counters::default();
     let register = async |number: usize| {
@@ -77,7 +78,7 @@ pub async fn run_traffic(TrafficArguments { nodes }: TrafficArguments) -> Result
     };
     timeout(Duration::from_secs(120), connected).await?;
     network.set_round_trip(ROUND_TRIP_MS).await?;
-    sleep(SETTLE * 3).await;
+    sleep(LINKS_TESTED.saturating_sub(started.elapsed()).max(SETTLE * 3)).await;
 
     let (bytes, secs) = sent_during(&network, sleep(IDLE_WITH_CLIENTS)).await?;
     let idle = bytes / secs;
