@@ -101,7 +101,7 @@ impl NamedFilters {
                 true => frame.page("PacketFilters", b"{\""),
                 false => frame.text(b",\""),
             }
-            frame.text(name.to_string().as_bytes());
+            frame.format(name);
             frame.text(b"\":");
         };
         if known.is_none_or(|known| known.base != self.base) {

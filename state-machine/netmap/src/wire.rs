@@ -3,7 +3,7 @@
 //! A frame is one JSON object. Its fields are serialised before, most of them once for all viewers, and copied into it
 //! as bytes. They all come from types of `tailcfg`, which write neither `null` nor escapes.
 
-use std::sync::Arc;
+use std::{fmt, io::Write, sync::Arc};
 
 use serde::Serialize;
 use tailcfg::{ControlDialPlan, PingRequest, Time};
@@ -12,6 +12,8 @@ use crate::frame::{FramePart, MapFrame, SharedChunk};
 
 /// Shorter chunks are copied: a part of their own would cost more than it saves.
 const CHUNK_BYTES_MIN: usize = 256;
+/// Between two chunks. In the heap of a member with many clients, growing a buffer takes far longer than allocating one.
+const OWN_BYTES_USUAL: usize = 256;
 
 /// A serialised part of a frame, shared by all frames that contain it.
 pub(crate) type SharedBytes = Arc<[u8]>;
@@ -86,12 +88,18 @@ impl FrameBuilder {
         self.bytes.extend_from_slice(json);
     }
 
+    /// The same with formatted text.
+    pub(crate) fn format(&mut self, json: fmt::Arguments) {
+        self.bytes.write_fmt(json).expect("a vector takes all bytes");
+    }
+
     /// Continues the value of the last field with JSON that other frames contain too.
     pub(crate) fn chunk(&mut self, chunk: &Arc<SharedChunk>) {
         if chunk.json_bytes() < CHUNK_BYTES_MIN {
             return chunk.write_to(&mut self.bytes);
         }
-        self.parts.extend([FramePart::Own(std::mem::take(&mut self.bytes)), FramePart::Shared(chunk.clone())]);
+        let own = std::mem::replace(&mut self.bytes, Vec::with_capacity(OWN_BYTES_USUAL));
+        self.parts.extend([FramePart::Own(own), FramePart::Shared(chunk.clone())]);
     }
 
     pub(crate) fn page(&mut self, name: &'static str, page: &[u8]) {
@@ -119,9 +127,7 @@ impl FrameBuilder {
     /// The finished frame. Only the time differs each time it is sent.
     pub(crate) fn into_frame(mut self, moment: &FrameTime) -> MapFrame {
         self.name("ControlTime");
-        self.bytes.push(b'"');
-        self.bytes.extend_from_slice(time(moment.control_time).to_string().as_bytes());
-        self.bytes.extend_from_slice(b"\"}");
+        self.format(format_args!("\"{}\"}}", time(moment.control_time)));
         self.into_parts()
     }
 

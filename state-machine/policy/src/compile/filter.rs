@@ -372,13 +372,18 @@ fn entries_of_source(rule: &IndexedRule, role: &ClassKey) -> Vec<DestinationTemp
 impl FilterTemplate {
     /// The filter of one node.
     pub fn filter(&self, node: &PolicyNode) -> Vec<FilterRule> {
-        self.rules.iter().filter_map(|rule| rule.of_node(node)).collect()
+        // Most rules name the node's addresses, and formatting them is most of the work.
+        let mine: Vec<IpAddr> = node.addresses().collect();
+        let words: Vec<String> = mine.iter().map(IpAddr::to_string).collect();
+        let mut rules = Vec::with_capacity(self.rules.len());
+        rules.extend(self.rules.iter().filter_map(|rule| rule.of_node(&mine, &words)));
+        rules
     }
 }
 
 impl TemplateRule {
-    fn of_node(&self, node: &PolicyNode) -> Option<FilterRule> {
-        let mine: Vec<IpAddr> = node.addresses().collect();
+    /// For a node with the addresses `mine`, which are written as `words`.
+    fn of_node(&self, mine: &[IpAddr], words: &[String]) -> Option<FilterRule> {
         match self {
             TemplateRule::Network { sources, entries, protocol } => {
                 let mut destinations = Vec::with_capacity(entries.len() * 2);
@@ -389,7 +394,7 @@ impl TemplateRule {
                             destinations.extend(internet_words().into_iter().map(|word| (word, *ports)))
                         }
                         DestinationTemplate::Mine => {
-                            destinations.extend(mine.iter().map(|address| (address.to_string(), *ports)))
+                            destinations.extend(words.iter().map(|word| (word.clone(), *ports)))
                         }
                         DestinationTemplate::Net(net) => destinations.push((word_of(net), *ports)),
                         DestinationTemplate::NetsOfMine(nets) => {

@@ -27,6 +27,8 @@ thread_local! {
     /// The buffer of the last large write. Finding so much free memory among that of thousands of connections takes the
     /// allocator longer than filling it.
     static SPARE: Cell<BytesMut> = Cell::default();
+    /// The same for gathering a record. A delta comes in several small writes.
+    static SPARE_RECORD: Cell<BytesMut> = Cell::default();
 }
 
 /// Plain bytes over a stream of records. Writes are gathered until a record is full or the writer flushes.
@@ -82,9 +84,17 @@ impl<S> NoiseStream<S> {
     fn seal_staged(&mut self) -> io::Result<()> {
         if !self.staged.is_empty() {
             self.records.seal(&self.staged, &mut self.leaving).map_err(broken)?;
-            self.staged = BytesMut::new();
+            self.staged.clear();
+            SPARE_RECORD.set(std::mem::take(&mut self.staged));
         }
         Ok(())
+    }
+
+    fn stage(&mut self, plaintext: &[u8]) {
+        if self.staged.is_empty() {
+            self.staged = SPARE_RECORD.take();
+        }
+        self.staged.extend_from_slice(plaintext);
     }
 
     /// Opens what has arrived whole. `true` when there is something to read.
@@ -191,7 +201,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for NoiseStream<S> {
             taken += length;
             match length {
                 PLAINTEXT_BYTES_MAX => this.records.seal(plaintext, &mut this.leaving).map_err(broken)?,
-                _ => this.staged.extend_from_slice(plaintext),
+                _ => this.stage(plaintext),
             }
             if this.staged.len() == PLAINTEXT_BYTES_MAX {
                 this.seal_staged()?;
