@@ -134,12 +134,22 @@ impl SelfSigned {
 }
 
 /// The cryptography of all ports for clients. Without X25519MLKEM768, which ring lacks, Tailscale 1.106 needs a second
-/// hello and then P-384. AWS-LC's AES-GCM also uses AVX-512.
+/// hello and then P-384.
 pub fn server_provider() -> Arc<rustls::crypto::CryptoProvider> {
     let mut provider = rustls::crypto::ring::default_provider();
     provider.kx_groups.insert(0, rustls::crypto::aws_lc_rs::kx_group::X25519MLKEM768);
-    provider.cipher_suites = rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES.to_vec();
+    if !ring_has_faster_aes() {
+        provider.cipher_suites = rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES.to_vec();
+    }
     Arc::new(provider)
+}
+
+/// AWS-LC uses the vector AES instructions only with AVX-512, and ring only with AVX2, as on AMD's Zen 3.
+fn ring_has_faster_aes() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return is_x86_feature_detected!("vaes") && !is_x86_feature_detected!("avx512f");
+    #[cfg(not(target_arch = "x86_64"))]
+    false
 }
 
 /// The relay's side of TLS: one certificate, replaceable while running, with the relay's key behind it.
