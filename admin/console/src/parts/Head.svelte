@@ -27,7 +27,9 @@
   const sentence = $derived.by(() => {
     if (cluster.isUnreachable) return status && hasOneAddress() ? t.verdict.silent(status.me) : t.verdict.unreachable;
     if (!status) return t.verdict.starting;
-    if (cluster.silent && status.verdict === 'healthy') return t.verdict.silent(cluster.silent);
+    // The silent member's own last verdict is outdated, and another member may not have noticed the silence yet.
+    const isOutdated = status.me === cluster.silent || status.verdict === 'healthy';
+    if (cluster.silent && isOutdated) return t.verdict.silent(cluster.silent);
     // A new leader is chosen within a second; that is no news.
     if (status.verdict === 'no_quorum' && !cluster.hasNoQuorum) return t.verdict.starting;
     return headline(t, status);

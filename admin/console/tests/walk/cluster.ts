@@ -91,7 +91,7 @@ export class Lab {
     await this.#drill(member, 'POST', '/walk/faults', { kind: 'cut', forMs: 60_000, members: others });
   }
 
-  /** Starts the killed members, repairs what was cut, and waits until the cluster is healthy; its leader. */
+  /** Starts the killed members, repairs what was cut, and waits until each finds the cluster healthy; its leader. */
   async heal(): Promise<string> {
     await Promise.all([...this.#cut].map((member) => this.#drill(member, 'DELETE', '')));
     this.#cut.clear();
@@ -100,11 +100,10 @@ export class Lab {
     await Promise.all([...this.#killed].map((member) => this.#lab('start', member)));
     this.#killed.clear();
     return eventually(async () => {
-      for (const name of this.names) await fetch(`${this.url(name)}/version`);
-      const { verdict, leader, reasons, links } = await this.api<TimedStatus>('/api/v1/cluster/status');
-      if (verdict !== 'healthy' || !leader) throw new Error(`${verdict}: ${reasons.join('; ')}`);
-      if (links.some(({ state }) => state !== 'up')) throw new Error(JSON.stringify(links));
-      return leader;
+      // A member that has just started finds the cluster healthy up to a second later than the others do.
+      const leaders = new Set(await Promise.all(this.names.map((name) => this.#leaderIfHealthy(name))));
+      if (leaders.size > 1) throw new Error(`the members name different leaders: ${[...leaders].join(', ')}`);
+      return [...leaders][0]!;
     });
   }
 
@@ -151,6 +150,14 @@ export class Lab {
       this.#killed.add(name);
       await this.heal();
     }
+  }
+
+  async #leaderIfHealthy(member: string): Promise<string> {
+    const answer = await this.#client.at<TimedStatus>(this.url(member), { path: '/api/v1/cluster/status' });
+    const { verdict, leader, reasons, links } = answer;
+    if (verdict !== 'healthy' || !leader) throw new Error(`${member}: ${verdict}: ${reasons.join('; ')}`);
+    if (links.some(({ state }) => state !== 'up')) throw new Error(`${member}: ${JSON.stringify(links)}`);
+    return leader;
   }
 
   async #drill(member: string, method: 'POST' | 'DELETE', path: string, json?: object): Promise<void> {

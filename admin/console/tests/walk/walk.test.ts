@@ -358,16 +358,33 @@ describe('failures', () => {
     await inspectAll(page, 'history', 2400);
   });
 
-  test('a silent member stays named until another one has sent its status', async () => {
+  test.each([
+    ['healthy', en.verdict.canLose(1)],
+    ['degraded', en.verdict.noSpare],
+  ])('a silent member that last reported "%s" is named instead of that verdict', async (state, verdict) => {
     const page = await visit('keys');
     const own = await ownMember(page);
+    if (state === 'degraded') lab.signal(own === 'hs3' ? 'hs2' : 'hs3', 'SIGKILL');
+    await see(page, '.status', verdict);
+    const shown = await page.locator('.status').evaluateHandle((status) => {
+      const texts: string[] = [];
+      const everything = { subtree: true, childList: true, characterData: true };
+      new MutationObserver(() => texts.push(status.textContent)).observe(status, everything);
+      return texts;
+    });
+    const sinceNamed = async () => {
+      const texts = await shown.jsonValue();
+      const first = texts.findIndex((text) => text.includes(en.verdict.silent(own)));
+      expect(first, texts.join('\n')).toBeGreaterThanOrEqual(0);
+      return texts.slice(first).join('\n');
+    };
     await page.route('**/cluster/events*', () => {});
     lab.signal(own, 'SIGSTOP');
     try {
-      await see(page, '.status', en.verdict.silent(own));
-      // Longer than it stays named afterwards.
+      await eventually(sinceNamed);
+      // Longer than it stays named after another member has sent its status.
       await sleep(6_000);
-      expect(await page.innerText('.status')).not.toContain(en.verdict.canLose(1));
+      expect(await sinceNamed()).not.toContain(verdict);
     } finally {
       lab.signal(own, 'SIGCONT');
     }
