@@ -36,7 +36,8 @@ impl Member {
         for ends in 0.. {
             loop {
                 match tokio::time::timeout(TIMEOUT, self.process.lines.recv()).await.unwrap() {
-                    Some(line) if line.contains("ended twice while applying") => return (self, ends),
+                    // It also logs the refusals of others that wait.
+                    Some(line) if line.contains("this member ended twice") => return (self, ends),
                     Some(_) => {}
                     None => break,
                 }
@@ -82,7 +83,11 @@ async fn three_members_wait_at_the_entry_and_one_command_restores_writes() {
 
     one.process.word(&["users", "create", "ann"]).await.unwrap_err();
     let members = tokio::join!(one.restart_until_waiting(), two.restart_until_waiting(), three.restart_until_waiting());
-    let ((one, 2), (two, 2), (three, 2)) = members else { panic!("each ends twice") };
+    let ((one, ends_1), (two, ends_2), (three, ends_3)) = members;
+    // A majority has stored the entry before anybody applies it. The third member may end before it has, and get it anew.
+    let mut ends = [ends_1, ends_2, ends_3];
+    ends.sort_unstable();
+    assert!(matches!(ends, [2, 2, _]), "the members have ended {ends:?} times");
     let index = two.failed_index("hs1, hs2, hs3").await;
     let prefix = &before.as_str().unwrap()["hskey-api-".len()..][..12];
     three.until(&["apikeys", "list"], prefix).await;

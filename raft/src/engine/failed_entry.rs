@@ -3,6 +3,9 @@
 //! After a start, the entries that were waiting are applied one by one, each after a note of its index. A member that
 //! finds such a note has ended twice at that entry. It applies everything before it, and then waits for a decision
 //! (`integrity/skip_entry.rs`). Raft continues meanwhile, because it commits without applying.
+//!
+//! A member can apply a committed entry before its own disk has it. If it ends then, the entry is not among the waiting
+//! ones at the next start, and it ends once more. A majority has always stored the entry.
 
 use std::{
     collections::BTreeSet,
@@ -138,6 +141,9 @@ impl ApplyGuard {
         let is_noted = self.found.is_none() && (index <= self.noted_until || stage == Stage::ApplyingAgain);
         if is_noted {
             self.write(index, stage);
+        } else {
+            // Otherwise the previous entry would be blamed if this one ends the process.
+            self.end();
         }
         is_noted
     }
@@ -178,5 +184,31 @@ impl FailedEntry {
              to continue without the entry, run: hsraft cluster recover skip-entry {}",
             self.index
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::conformance::blanks;
+
+    #[test]
+    fn an_entry_without_a_note_is_not_blamed_on_an_earlier_one_of_its_batch() {
+        let (folder, disk) = (tempfile::tempdir().unwrap(), world::real::world().disk);
+        let mut guard = ApplyGuard {
+            disk: disk.clone(),
+            path: folder.path().join(APPLYING_FILE),
+            noted_until: 2,
+            found: None,
+            retried: None,
+            has_note: false,
+            skipped: BTreeSet::new(),
+            holds: mpsc::channel(1).0,
+        };
+        let notes = blanks(1, 1..=4).into_iter().map(|mut entry| {
+            guard.begin(&mut entry);
+            read_note(&*disk, folder.path()).unwrap().map(|(index, _)| index)
+        });
+        assert_eq!(Vec::from_iter(notes), [Some(1), Some(2), None, None]);
     }
 }
