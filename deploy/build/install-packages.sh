@@ -16,7 +16,8 @@ if [ ! -e "$policy" ]; then
 fi
 
 apt-get update -q
-DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"
+# On a new host, the automatic upgrades often hold the lock.
+DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=600 install -y -q --no-install-recommends "$@"
 
 comm -13 <(echo "$enabled_before") <(enabled_units) | while read -r link; do
     # Targets start no server.
