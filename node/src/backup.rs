@@ -39,7 +39,7 @@ fn failed(error: BackupError) -> Problem {
 }
 
 /// `snapshot save` and `recovery-key`, which need a member.
-pub async fn save(file: &str, ctx: &CommandContext, world: &World) -> Result<(), Problem> {
+pub async fn save(file: &str, global: &GlobalOptions, ctx: &CommandContext, world: &World) -> Result<(), Problem> {
     let saved: SavedBackup = ctx.client.get("/api/v1/cluster/backup").await?;
     let bytes = BASE64_STANDARD
         .decode(&saved.data)
@@ -48,7 +48,7 @@ pub async fn save(file: &str, ctx: &CommandContext, world: &World) -> Result<(),
         raft::backup::read_full(&bytes.clone().into()).map_err(|why| Problem::of(&codes::BACKUP_DAMAGED, why))?;
     let broken = |error: std::io::Error| Problem::of(&codes::FILE_UNWRITABLE, format!("{file}: {error}"));
     let (kept, name) = if bucket::is_bucket(file) {
-        let place = Location::named(file, world)?.storage;
+        let place = Location::named_or_configured(Some(file), global, world)?.storage;
         place.put(&saved.file, bytes.clone()).await.map_err(broken)?;
         (place.get(&saved.file).await.map_err(broken)?, format!("{}/{}", place.name(), saved.file))
     } else {
@@ -98,7 +98,7 @@ pub async fn snapshot(
         BackupCommand::Prune { target, keep } => {
             let kept = RetentionPolicy { hours: keep.hours, days: keep.days, weeks: keep.weeks };
             let mut gone = 0;
-            for repository in Location::named(&target, world)?.require_repositories(world).await? {
+            for repository in location(Some(target))?.require_repositories(world).await? {
                 gone += repository.prune(kept, world.clock.now_ms()).await.map_err(failed)?;
             }
             output.done(&format!("{} removed", counted(gone, "file")))?;

@@ -29,7 +29,7 @@ async fn carry_out(cli: Cli, output: &Output, world: &World) -> Result<i32, Prob
     let global = &cli.global;
     let ctx = || CommandContext::open(global, output.clone());
     let done = match cli.word {
-        CliCommand::Backup(BackupCommand::Save { file }) => backup::save(&file, &ctx()?, world).await,
+        CliCommand::Backup(BackupCommand::Save { file }) => backup::save(&file, global, &ctx()?, world).await,
         CliCommand::Backup(command) if !command.is_status() => {
             return backup::snapshot(command, global, output, world).await;
         }

@@ -59,7 +59,7 @@ impl SetupTarget {
         // What this shell sets, the service does not see.
         let env: BTreeMap<String, String> = match self.service {
             Some(_) => service::variables(&read(Path::new(service::ENVIRONMENT), world)?.unwrap_or_default()),
-            None => std::env::vars().collect(),
+            None => crate::environment(),
         };
         let parsed = config::parse(text, &self.file, &env, &*world.disk);
         parsed.map_err(|error: ConfigError| Problem::of(error.code(), error.to_string()))

@@ -12,7 +12,7 @@ import cluster
 from machine import CONFIG, DATA, Machine
 from probes import Probe, answering
 from scenarios.context import Context
-from scenarios.slow_links import BUCKET_HOST_NUMBER, WITH_CREDENTIALS, configure_backups, verify_backups
+from scenarios.slow_links import BUCKET_HOST_NUMBER, configure_backups, verify_backups
 from scenarios.tailnet import ACROSS_CLOUDS
 from scenarios.without_domain import PORT
 from system import ScenarioError, in_parallel, require, wait_until
@@ -71,7 +71,7 @@ class Production:
         applied = member.status()["revision"]
 
         def obstacle() -> str | None:
-            output = member.attempt(_with_credentials("hsraft snapshot verify")).stdout
+            output = member.attempt("hsraft snapshot verify").stdout
             indexes = re.findall(rf"{member.status()['clusterId']}: valid.* log index (\d+)", output)
             return None if indexes and int(indexes[0]) >= int(applied) else output
 
@@ -100,13 +100,13 @@ class Production:
 
     def follow_plan(self, survivor: Machine, expected: str, flags: str = "") -> None:
         """Types the commands that the plan prints, and starts the member."""
-        plan = survivor.run(_with_credentials(f"systemctl stop hsraft; hsraft recover plan --survivor {DATA}"))
+        plan = survivor.run(f"systemctl stop hsraft; hsraft recover plan --survivor {DATA}")
         self.context.results.say(plan)
         self.announced += plan
         commands = [line.strip() for line in plan.splitlines() if line.startswith("  hsraft ")]
         require(commands[-1], expected)
         for command in commands:
-            survivor.run(_with_credentials(command + (" --force" if "set-aside" in command else flags)))
+            survivor.run(command + (" --force" if "set-aside" in command else flags))
         survivor.run("systemctl start hsraft")
         cluster.wait_until_connected([survivor])
 
@@ -131,7 +131,7 @@ class Production:
                 raise ScenarioError(f"{client.name} does not reach a client of the new cluster")
         results.seconds("from the joins until the old clients reach a new one", time.monotonic() - began)
         self.await_backup(first)
-        verify_backups(first, self.bucket.endpoint)
+        verify_backups(first)
 
     def require_users(self, member: Machine, prefix: str) -> None:
         require(member.run("hsraft users list"), *(name for name in self.acknowledged if name.startswith(prefix)))
@@ -193,7 +193,7 @@ def replace_running_majority(through_bucket: bool, context: Context) -> None:
     cluster.wait_until_connected(majority)
     if through_bucket:
         survivor.run("systemctl stop hsraft && hsraft data set-aside --force")
-        survivor.run(_with_credentials(f"{RESTORE} --data-dir {DATA} --name {survivor.name} && systemctl start hsraft"))
+        survivor.run(f"{RESTORE} --data-dir {DATA} --name {survivor.name} && systemctl start hsraft")
         cluster.wait_until_connected([survivor])
     else:
         net.follow_plan(survivor, "hsraft cluster recover --force-new-cluster")
@@ -202,7 +202,7 @@ def replace_running_majority(through_bucket: bool, context: Context) -> None:
     net.create_users(majority[0], "abandoned", 5)
     net.separate(majority, [survivor] if through_bucket else [], from_bucket=not through_bucket)
     net.await_stop(majority, "HSR-3042")
-    again = survivor.run(_with_credentials(f"rm -rf again; {RESTORE} --data-dir again --name again --rehearsal"))
+    again = survivor.run(f"rm -rf again; {RESTORE} --data-dir again --name again --rehearsal")
     require(again, f"restored from {LOCATION}/{survivor.status()['clusterId']}")
     net.finish(survivor)
 
@@ -239,7 +239,7 @@ def rehearse(context: Context) -> None:
     results.count("members that have restarted", restarted, 0)
     results.count("users of the rehearsal in production", first.run("hsraft users list").count("rehearsed"), 0)
     cluster.wait_until_healthy(net.members)
-    verify_backups(first, net.bucket.endpoint)
+    verify_backups(first)
 
 
 def keep_revocations(context: Context) -> None:
@@ -253,7 +253,7 @@ def keep_revocations(context: Context) -> None:
         raise ScenarioError("the client that is deleted later has no access")
     for member in net.members:
         member.file(CONFIG).write_text(f"{member.file(CONFIG).read_text()}\n{SIGN_IN}")
-        member.run(_with_credentials("hsraft configtest && hsraft restart"))
+        member.run("hsraft configtest && hsraft restart")
     first.run("hsraft users create eve && hsraft users set-role eve admin")
     first.run("hsraft settings set oidc.console.admin '[eve@example.com]'")
     time.sleep(2)
@@ -269,7 +269,7 @@ def keep_revocations(context: Context) -> None:
 
     in_parallel(lambda member: member.run("systemctl stop hsraft && hsraft data set-aside --force"), net.members)
     flags = f"--at {moment} --data-dir {DATA} --name {first.name} --keep-revocations all"
-    net.announced = first.run(_with_credentials(f"{RESTORE} {flags} && systemctl start hsraft"))
+    net.announced = first.run(f"{RESTORE} {flags} && systemctl start hsraft")
     context.results.say(net.announced)
     require(net.announced, f"relay host {relay.name} was deleted", "oidc.console.admin", dropped.name)
     net.finish(first)
@@ -302,10 +302,6 @@ def undo_small_mistakes(context: Context) -> None:
             member.run(f"hsraft nodes {remedy} --identifier {client.name}")
             returned = net.probe.first_answer(client, 90) - began
             context.results.seconds(f"until the {state}{' and restarted' * restarts} node answers", returned, 60)
-
-
-def _with_credentials(command: str) -> str:
-    return f"{WITH_CREDENTIALS} {command}"
 
 
 def _restarts(member: Machine) -> int:

@@ -25,7 +25,6 @@ GIVE_UP_SECS = 240
 ENTRIES_BEHIND = 10_000
 BACKUP_BYTES = 5_000_000
 BUCKET_HOST_NUMBER = 100
-WITH_CREDENTIALS = f"set -a; . {SERVICE_ENVIRONMENT};"
 RELAY_SECS = 60
 OLD_CONNECTIONS_CLOSE_SECS = 30
 # The share of its rate from which an uplink counts as full.
@@ -123,7 +122,12 @@ def upload_backup(context: Context) -> None:
         context.results.seconds("a 5 MB backup at 1 Mbit/s", time.monotonic() - began)
     context.results.count("uploads that were broken off", store.broken_uploads)
     network.shape(Links())
-    verify_backups(members[0], store.endpoint)
+    verify_backups(members[0])
+    # Each needs the configured endpoint, and the credentials that only the service's environment has.
+    location = f"s3://{bucket.NAME}/hsraft"
+    for command in ("member check backup", "backup list", f"backup list {location}", f"backup save {location}/manual"):
+        members[0].run(f"hsraft {command}")
+    members[0].run(f"hsraft backup prune {location} --keep 12h,3d,2w")
     _report_writes(context, writer, members, failed_goal=None)
 
 
@@ -244,12 +248,11 @@ def configure_backups(member: Machine, endpoint: str) -> None:
     member.configure("cluster", settings)
     member.file(SERVICE_ENVIRONMENT).write_text("AWS_ACCESS_KEY_ID=test\nAWS_SECRET_ACCESS_KEY=test\n")
     member.file(SERVICE_ENVIRONMENT).chmod(0o600)
-    member.run(f"{WITH_CREDENTIALS} hsraft configtest && hsraft restart")
+    member.run("hsraft configtest && hsraft restart")
 
 
-def verify_backups(member: Machine, endpoint: str, within_secs: int = 120) -> None:
-    environment = f"{WITH_CREDENTIALS} AWS_ENDPOINT_URL={endpoint} AWS_ALLOW_HTTP=true"
-    member.run(f"{environment} hsraft snapshot verify s3://{bucket.NAME}/hsraft", within_secs)
+def verify_backups(member: Machine, within_secs: int = 120) -> None:
+    member.run("hsraft backup verify", within_secs)
 
 
 def _report_writes(context: Context, writer: Writer, members: Sequence[Machine], failed_goal: int | None) -> None:

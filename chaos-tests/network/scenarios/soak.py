@@ -81,7 +81,7 @@ def run(context: Context) -> None:
     for member in members:
         _judge_growth(context, growth, member, was_restarted=member in soak.restarted)
     members[0].run("hsraft verify --cluster && hsraft audit verify && hsraft snapshot agent status")
-    verify_backups(members[1], store.endpoint, within_secs=900)
+    verify_backups(members[1], within_secs=900)
 
 
 class _Soak:

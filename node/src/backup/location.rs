@@ -24,7 +24,7 @@ impl Location {
     /// A bucket gets its credentials from the environment.
     pub fn named(name: &str, world: &World) -> Result<Location, Problem> {
         let storage = match bucket::is_bucket(name) {
-            true => open_bucket(&bucket::BucketConfig::from_env(name, &std::env::vars().collect()))?,
+            true => open_bucket(&bucket::BucketConfig::from_env(name, &crate::environment()))?,
             false => raft::backup::folder(name, &world.disk),
         };
         Ok(Location { name: name.to_owned(), storage })
@@ -33,7 +33,7 @@ impl Location {
     /// Without a name: where a member with this configuration writes its backups, with the same credentials.
     pub fn named_or_configured(name: Option<&str>, global: &GlobalOptions, world: &World) -> Result<Location, Problem> {
         if let Some(name) = name {
-            let of_env = bucket::BucketConfig::from_env(name, &std::env::vars().collect());
+            let of_env = bucket::BucketConfig::from_env(name, &crate::environment());
             let needs_endpoint = bucket::is_bucket(name) && of_env.endpoint.is_empty();
             let configured = needs_endpoint.then(|| crate::read_config(global).ok()?.backup).flatten();
             return match configured.filter(|it| Path::new(name).starts_with(&it.url)) {

@@ -91,7 +91,8 @@ impl SystemdService {
         run("runuser", &["-u", &self.user, "--", "test", "-x", program.to_str()?]).await.ok()?;
         let mut command = Command::new("runuser");
         command.args(["-u", &self.user, "--"]).arg(program).args(["configtest", "--config", CONFIG]);
-        command.args(is_joining.then_some("--joining"));
+        // That user may not read the environment file.
+        command.args(is_joining.then_some("--joining")).envs(variables_not_in_shell());
         let ended = command.stdin(Stdio::null()).status().await.ok()?;
         // 126 and 127: the user may not run it, or there is none.
         ended.code().filter(|code| !matches!(code, 126 | 127))
@@ -120,6 +121,14 @@ impl SystemdService {
         run("chown", &[&format!("root:{}", self.group), &path]).await?;
         run("chmod", &[mode, &path]).await.map(drop)
     }
+}
+
+/// Those of the service that this process lacks. None if the file is missing, or if only root may read it.
+pub fn variables_not_in_shell() -> impl Iterator<Item = (String, String)> {
+    let bytes = world::real::world().disk.read(Path::new(ENVIRONMENT)).ok().flatten().unwrap_or_default();
+    let can_be_set = |name: &str, value: &str| !name.is_empty() && !name.contains('\0') && !value.contains('\0');
+    let all = variables(&String::from_utf8_lossy(&bytes)).into_iter();
+    all.filter(move |(name, value)| can_be_set(name, value) && std::env::var_os(name).is_none())
 }
 
 /// Those of an `EnvironmentFile` that stand on one line each.
