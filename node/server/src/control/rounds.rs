@@ -27,8 +27,10 @@ use tokio::{
 use crate::control::first_maps::FirstMaps;
 use timing::RoundTiming;
 
-/// A round lets other tasks run after so many streams, among them those that it has woken.
+/// A round lets other tasks run after it has woken so many streams, among them those streams.
 const STREAMS_PER_TURN: usize = 16;
+/// The same if it may revoke access. In a failover, the handshakes between two turns take far longer than a short turn.
+const URGENT_STREAMS_PER_TURN: usize = 256;
 /// On a full uplink a round waits while its deltas are so far ahead. Sent at once, they would overflow the queue, and
 /// some of them, like some of Raft's packets, would arrive only after several retransmissions.
 const BACKLOG_MAX: Duration = Duration::from_millis(4);
@@ -80,12 +82,14 @@ impl Rounds {
             streams: Mutex::default(),
         }));
         let (own, mut timing) = (rounds.clone(), RoundTiming::new(newest.clone(), first_maps.is_waited_for()));
+        let mut sent = rounds.latest();
         let task = async move {
             while newest.changed().await.is_ok() {
-                let (sent, streams) = (own.latest(), lock(&own.0.streams).len());
+                let streams = lock(&own.0.streams).len();
                 timing.until_next(&sent, streams).await;
                 let latest = newest.borrow_and_update().clone();
                 let woken = own.run(&sent, &latest, &first_maps).await;
+                sent = latest;
                 timing.rest_after(woken).await;
             }
             own.0.have_ended.store(true, Ordering::Release);
@@ -131,50 +135,66 @@ impl Rounds {
         Some(lock(&follower.position).known.revision())
     }
 
-    /// Returns how many streams it has woken.
-    async fn run(&self, sent: &Atlas, latest: &Atlas, first_maps: &FirstMaps) -> usize {
-        let is_urgent = timing::is_urgent(sent.state(), latest.state());
+    /// First maps and deltas lead to this atlas from now on. Waiting clients that it takes access from are served first.
+    fn publish(&self, latest: &Atlas, first_maps: &FirstMaps) {
+        let before = self.latest();
+        let is_urgent = timing::is_urgent(before.state(), latest.state());
         if is_urgent {
             self.0.urgent_at.store(latest.revision().0, Ordering::Release);
         }
         *lock(&self.0.latest) = latest.clone();
-        // Their sessions check whether they are still the node's stream.
+        if is_urgent {
+            let served = Vec::from_iter(lock(&self.0.streams).keys().map(|(node, _)| *node));
+            // In a failover, the log may still show streams at the dead member.
+            let is_failover = *first_maps.is_waited_for().borrow();
+            let presences = before.state().presences().iter();
+            let may_ask = presences.filter(|(_, it)| it.online && (is_failover || it.session.is_none()));
+            let absent = may_ask.map(|(node, _)| *node).filter(|node| served.binary_search(node).is_err());
+            let is_outdated =
+                |node: &NodeId| catch_unwind(AssertUnwindSafe(|| netmap::may_revoke(&before, latest, *node)));
+            first_maps.prefer(&absent.filter(|node| is_outdated(node).unwrap_or(true)).collect());
+        }
+    }
+
+    /// Returns how many streams it has woken.
+    async fn run(&self, sent: &Atlas, latest: &Atlas, first_maps: &FirstMaps) -> usize {
+        self.publish(latest, first_maps);
         let (before, after) = (sent.state(), latest.state());
+        let is_urgent = timing::is_urgent(before, after);
+        // Their sessions check whether they are still the node's stream.
         let own_changes: BTreeSet<NodeId> =
             changed(before.presences(), after.presences()).chain(changed(before.nodes(), after.nodes())).collect();
         let streams: Vec<_> = lock(&self.0.streams).iter().map(|((node, _), one)| (*node, one.clone())).collect();
-        let is_failover = *first_maps.is_waited_for().borrow();
-        if is_urgent {
-            // In a failover, the log may still show streams at the dead member.
-            let may_ask =
-                before.presences().iter().filter(|(_, it)| it.online && (is_failover || it.session.is_none()));
-            let absent =
-                may_ask.map(|(node, _)| *node).filter(|node| streams.binary_search_by_key(node, |it| it.0).is_err());
-            let is_outdated =
-                |node: &NodeId| catch_unwind(AssertUnwindSafe(|| netmap::may_revoke(sent, latest, *node)));
-            first_maps.prefer(&absent.filter(|node| is_outdated(node).unwrap_or(true)).collect());
-        }
+        // In a failover a round takes seconds, which a further revocation must not wait for. Only one is published early,
+        // because that compares the map of every waiting client.
+        let mut without_revocation = first_maps.is_waited_for().borrow().then(|| latest.clone());
         let (mut woken, paced_until) = (0, Instant::now() + PACED_FOR);
-        for turn in streams.chunks(first_maps.deltas_in(BACKLOG_MAX).clamp(1, STREAMS_PER_TURN)) {
-            let before = woken;
-            for (node, follower) in turn {
-                if lock(&follower.position).pass(*node, latest, own_changes.contains(node)) {
-                    follower.woken.notify_one();
-                    woken += 1;
-                }
+        let turn_max = if is_urgent { URGENT_STREAMS_PER_TURN } else { STREAMS_PER_TURN };
+        let mut due =
+            streams.iter().filter(|(node, it)| lock(&it.position).pass(*node, latest, own_changes.contains(node)));
+        loop {
+            let is_paced = Instant::now() < paced_until;
+            let size = if is_paced { first_maps.deltas_in(BACKLOG_MAX).clamp(1, turn_max) } else { turn_max };
+            match due.by_ref().take(size).map(|(_, follower)| follower.woken.notify_one()).count() {
+                0 => return woken,
+                count => woken += count,
             }
-            if woken > before {
-                tokio::task::yield_now().await;
-                let (now, backlog) = (Instant::now(), first_maps.delta_backlog());
-                if backlog > BACKLOG_MAX && now < paced_until {
-                    if is_urgent {
-                        first_maps.pause();
-                    }
-                    sleep_until(paced_until.min(now + backlog - BACKLOG_MAX)).await;
+            tokio::task::yield_now().await;
+            let (now, backlog) = (Instant::now(), first_maps.delta_backlog());
+            if backlog > BACKLOG_MAX && now < paced_until {
+                if is_urgent {
+                    first_maps.pause();
+                }
+                sleep_until(paced_until.min(now + backlog - BACKLOG_MAX)).await;
+            }
+            if let Some(seen) = without_revocation.take() {
+                let newest = self.0.newest.borrow().clone();
+                match timing::is_urgent(seen.state(), newest.state()) {
+                    true => self.publish(&newest, first_maps),
+                    false => without_revocation = Some(newest),
                 }
             }
         }
-        woken
     }
 }
 

@@ -219,3 +219,30 @@ async fn clients_that_missed_a_revocation_get_their_first_maps_before_others() {
         assert!(ticket.turn().now_or_never().is_some(), "place {place}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn in_a_failover_a_revocation_does_not_wait_for_the_end_of_the_previous_round() {
+    let mut fixture = Fixture::new().await;
+    let streams = Vec::from_iter((0..8 * URGENT_STREAMS_PER_TURN as u64).map(|session| fixture.stream(session)));
+    let _waiting = fixture.first_maps.enter(NodeId(2), Priority::Ordinary);
+    let allow = |fixture: &mut Fixture, port: u16| {
+        let text = format!(r#"{{"acls": [{{"action": "accept", "src": ["*"], "dst": ["*:{port}"]}}]}}"#);
+        fixture.apply(Command::SetPolicy { text: text.into(), author: "test".into() });
+        fixture.state.revision()
+    };
+    let (first, last) = (&streams[0], &streams[streams.len() - 1]);
+    let earlier = allow(&mut fixture, 22);
+    assert!(first.woken().await && !is_woken(last), "the round is under way");
+    assert_eq!(first.advance().unwrap().1.revision(), earlier);
+
+    let later = allow(&mut fixture, 80);
+    assert!(last.woken().await);
+    assert_eq!(fixture.rounds.latest().revision(), later, "first maps have it");
+    let (known, latest) = last.advance().unwrap();
+    assert!(latest.revision() == later && fixture.rounds.may_have_revoked_after(&known));
+
+    assert!(first.woken().await, "the next round serves those that came before");
+    assert_eq!(first.advance().unwrap().1.revision(), later);
+    sleep(GAP * 2).await;
+    assert!(!is_woken(last));
+}
