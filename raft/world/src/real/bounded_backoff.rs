@@ -29,7 +29,10 @@ const AHEAD: Duration = Duration::from_secs(5);
 
 /// One task checks all sockets of a listener. A timer in each would wake every connection again after each map update.
 #[derive(Clone)]
-pub(super) struct Checker(mpsc::UnboundedSender<Weak<Mutex<Socket>>>);
+pub(super) struct Checker(mpsc::UnboundedSender<CheckedSocket>);
+
+/// With the time of its first check. Until then the checker does not touch the socket's memory, which is rarely in a cache.
+type CheckedSocket = (Instant, Weak<Mutex<Socket>>);
 
 pub(super) struct BoundedBackoff {
     socket: Arc<Mutex<Socket>>,
@@ -51,13 +54,12 @@ struct Unacknowledged {
     /// When that check was, and how much of `written` came after it.
     last_check: (Instant, usize),
     is_shortened: bool,
-    first_check: Instant,
 }
 
 impl Checker {
     /// The task ends with the listener and its last connection.
     pub(super) fn start() -> Checker {
-        let (checker, mut arrivals) = mpsc::unbounded_channel::<Weak<Mutex<Socket>>>();
+        let (checker, mut arrivals) = mpsc::unbounded_channel::<CheckedSocket>();
         tokio::spawn(async move {
             while let Some(first) = arrivals.recv().await {
                 let mut sockets = vec![first];
@@ -65,7 +67,9 @@ impl Checker {
                     sleep(CHECK_EVERY).await;
                     sockets.extend(std::iter::from_fn(|| arrivals.try_recv().ok()));
                     let now = Instant::now();
-                    sockets.retain(|socket| socket.upgrade().is_some_and(|socket| lock(&socket).check(now)));
+                    sockets.retain(|(first_check, socket)| {
+                        now < *first_check || socket.upgrade().is_some_and(|socket| lock(&socket).check(now))
+                    });
                 }
             }
         });
@@ -85,11 +89,10 @@ impl BoundedBackoff {
         let result = write(Pin::new(&mut socket.stream));
         if let Poll::Ready(Ok(bytes @ 1..)) = result {
             let pending = socket.unacknowledged.get_or_insert_with(|| {
-                // This fails only when the runtime shuts down.
-                let _ = self.checker.0.send(Arc::downgrade(&self.socket));
                 let now = Instant::now();
-                let first_check = now + FIRST_CHECK;
-                Unacknowledged { since: now, written: 0, last_check: (now, 0), is_shortened: false, first_check }
+                // This fails only when the runtime shuts down.
+                let _ = self.checker.0.send((now + FIRST_CHECK, Arc::downgrade(&self.socket)));
+                Unacknowledged { since: now, written: 0, last_check: (now, 0), is_shortened: false }
             });
             pending.written = pending.written.saturating_add(bytes);
             pending.last_check.1 = pending.last_check.1.saturating_add(bytes);
@@ -101,7 +104,7 @@ impl BoundedBackoff {
 impl Socket {
     /// Returns whether it needs another check.
     fn check(&mut self, now: Instant) -> bool {
-        if let Some(pending) = self.unacknowledged.as_mut().filter(|pending| pending.first_check <= now) {
+        if let Some(pending) = &mut self.unacknowledged {
             let queued = queued_bytes(&self.stream);
             if queued <= pending.last_check.1 {
                 pending.since = pending.last_check.0;
