@@ -76,7 +76,13 @@ impl RoundTiming {
         };
         let urgent = async {
             sleep_until(next_at).await;
-            until(is_urgent).await;
+            // Each state is compared with the one before: while thousands connect, the changes since `sent` only grow.
+            let (mut newest, mut seen) = (newest.clone(), last.state().clone());
+            let revokes = |now: &Atlas| {
+                let before = std::mem::replace(&mut seen, now.state().clone());
+                is_urgent(&before, &seen)
+            };
+            drop(newest.wait_for(revokes).await);
         };
         tokio::select! { biased;
             () = until(has_lost_a_host) => {}
