@@ -24,7 +24,8 @@ use crate::{
     usage::ServerProcesses,
 };
 
-const TIMED_WRITES: usize = 31;
+/// Fewer would all fall into the work that follows the registrations.
+const TIMED_WRITES: usize = 301;
 
 /// A running server; it ends when this is dropped.
 pub struct ControlServer {
