@@ -302,7 +302,12 @@ impl CompiledPolicy {
 
     /// The addresses and prefixes in the sources and destinations of the rules.
     pub fn named_prefixes(&self) -> Vec<IpNet> {
-        self.0.program.document.sets_in_rules().flat_map(|nets| nets.iter().copied()).collect()
+        self.named_sets().flatten().copied().collect()
+    }
+
+    /// The same prefixes, by the source or destination that names them.
+    pub fn named_sets(&self) -> impl Iterator<Item = &[IpNet]> {
+        self.0.program.document.sets_in_rules().map(|nets| &nets[..])
     }
 
     /// The SSH rules of a class.

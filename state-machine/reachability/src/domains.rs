@@ -36,12 +36,12 @@ pub(super) struct DomainQuestion<'a> {
 }
 
 impl DomainQuestion<'_> {
-    /// Members cannot resolve the name as a connector does, so the answer holds for an address that no rule names.
+    /// Members cannot resolve the name as a connector does, so the answer holds for a typical public address.
     pub fn answer(&self, state: &State, network: &Network) -> AccessExplanation {
         let apps = apps_of(state, self.domain);
         let from = self.source.ipv4.map(IpAddr::V4).or(self.source.ipv6.map(IpAddr::V6));
         let from = from.unwrap_or(IpAddr::from([0; 4]));
-        let packet = Packet { from, to: unnamed_address(network, from), protocol: self.protocol, port: self.port };
+        let packet = Packet { from, to: typical_address(network, from), protocol: self.protocol, port: self.port };
         let client = network.clients.get(&self.source.id.0);
         let permitted = client.map(|client| network.compiled.apps_of_class(client.class));
         let permitted = permitted.iter().flat_map(|all| all.iter()).filter(|(app, _)| apps.contains(&&**app));
@@ -130,13 +130,19 @@ fn connector_note(state: &State, network: &Network, connector: &Node, address: I
     }
 }
 
-/// A public address in the family of `like`, outside the prefixes of all rules and routes if there is one.
-fn unnamed_address(network: &Network, like: IpAddr) -> IpAddr {
-    let routes = network.compiled.tailnet().nodes.values().flat_map(|node| node.routes.iter().copied());
-    let named = network.compiled.named_prefixes().into_iter().chain(routes).filter(|net| net.prefix_len() > 0);
+/// A public address in the family of `like` that no rule or route singles out, if there is one.
+///
+/// A set that has most of the internet singles out what it omits, and any other set what it has.
+fn typical_address(network: &Network, like: IpAddr) -> IpAddr {
+    let share = |set: &Ranges| set.prefixes().iter().map(|net| 0.5_f64.powi(net.prefix_len().into())).sum::<f64>();
     let public = INTERNET.of_families(like.is_ipv4(), like.is_ipv6());
-    let unnamed = public.without(&Ranges::of(&named.collect::<Vec<_>>()));
-    unnamed.ends().first().or(public.ends().first()).map_or(like, |(_, last)| *last)
+    let half = share(&public) / 2.0;
+    let routes = network.compiled.tailnet().nodes.values().flat_map(|node| node.routes.chunks(1));
+    let sets = network.compiled.named_sets().chain(routes).map(|set| Ranges::of(set).both(&public));
+    let singled_out: Vec<Ranges> =
+        sets.map(|set| if share(&set) > half { public.without(&set) } else { set }).collect();
+    let typical = public.without(&Ranges::default().with(&singled_out));
+    typical.ends().first().or(public.ends().first()).map_or(like, |(_, last)| *last)
 }
 
 /// The rules that let the packet in once the connector serves a route to its destination.

@@ -135,6 +135,25 @@ fn a_posture_shows_its_failed_conditions_and_the_end_of_access() {
 }
 
 #[test]
+fn the_answer_about_a_domain_holds_for_most_public_addresses() {
+    let mut tailnet = office();
+    let connector = tailnet.join("conn", None, &["tag:conn"], &[]);
+    tailnet.advertise_connector(connector);
+    let app = json!({"name": "git", "connectors": ["tag:conn"], "domains": ["*.example.com"]});
+    let most = json!(["add autogroup:internet", "remove 8.8.8.0/24"]);
+    for (set, allowed) in [(most, true), (json!(["add 9.0.0.0/8"]), false)] {
+        let mut policy = to("ipset:out");
+        let dns = json!({"src": ["ann@"], "dst": ["autogroup:internet"], "ip": ["53"]});
+        policy["grants"].as_array_mut().unwrap().push(dns);
+        policy["ipsets"] = json!({"ipset:out": set});
+        policy["nodeAttrs"] = json!([{"target": ["tag:conn"], "app": {"tailscale.com/app-connectors": [app]}}]);
+        tailnet.set_policy(&policy);
+        let answer = ask(&tailnet, "laptop", "git.example.com:443");
+        assert_eq!(answer.allowed, allowed, "{answer:?}");
+    }
+}
+
+#[test]
 fn a_domain_is_followed_through_its_connectors() {
     let mut tailnet = office();
     let connector = tailnet.join("conn", None, &["tag:conn"], &["198.51.100.7/32"]);
