@@ -15,6 +15,7 @@ use tokio::process::Command;
 use crate::table::{ResultTable, number, percentile};
 
 const ROUNDS_MAX: usize = 4;
+const BASELINE_ATTEMPTS: usize = 6;
 
 /// One table of the page.
 struct Benchmark {
@@ -96,7 +97,7 @@ pub async fn run(arguments: Arguments) -> Result<()> {
 }
 
 async fn round(run: &str, [old, new]: &[PathBuf; 2], is_light: bool, number: usize) -> Result<Round> {
-    let (old, new) = (measure(run, old, true), measure(run, new, false));
+    let (old, new) = (measure_baseline(run, old), measure(run, new, false));
     Ok(match () {
         () if is_light => tokio::try_join!(old, new)?.into(),
         () if number.is_multiple_of(2) => [old.await?, new.await?],
@@ -106,6 +107,17 @@ async fn round(run: &str, [old, new]: &[PathBuf; 2], is_light: bool, number: usi
             [old.await?, new]
         }
     })
+}
+
+/// A release can have an occasional fault that has been fixed since, and that says nothing about the new program.
+async fn measure_baseline(run: &str, program: &Path) -> Result<ResultTable> {
+    for _ in 1..BASELINE_ATTEMPTS {
+        match measure(run, program, true).await {
+            Ok(table) => return Ok(table),
+            Err(error) => println!("Measuring the baseline again, because {error}"),
+        }
+    }
+    measure(run, program, true).await
 }
 
 /// In a process of its own: runs bind themselves to cores and enter namespaces.
