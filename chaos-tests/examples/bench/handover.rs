@@ -60,6 +60,8 @@ enum Departure {
 
 /// How long is looked after a departure.
 const WINDOW: Duration = Duration::from_secs(3);
+/// For writers and clients to connect before a departure.
+const SETTLE: Duration = Duration::from_secs(2);
 
 /// One answered or failed write.
 struct Write {
@@ -94,22 +96,21 @@ pub async fn run(arguments: Arguments) -> Result<ResultTable> {
         let apis = (0..count).map(|member| cluster.api(member)).collect();
         tasks.spawn(write(number, number % count, apis, log.clone(), stopped.clone()));
     }
-    let servers: Vec<String> = cluster.members.iter().map(|process| process.address()).collect();
-    for number in 0..arguments.clients {
-        let identity = Identity::new(&cluster.world.entropy, &format!("poller-{number}"));
-        let name = DnsName::starting_at(servers.clone(), number % count);
-        let client = GoClient::new(cluster.world.clone(), identity.clone(), name);
+    let identity = |number| Identity::new(&cluster.world.entropy, &format!("poller-{number}"));
+    let identities: Vec<Identity> = (0..arguments.clients).map(identity).collect();
+    for (client, identity) in clients(&cluster, &identities) {
         client.connection().await?.register_with(&identity, &cluster.auth_key).await?;
-        tasks.spawn(poll(client, identity, log.clone()));
     }
-    // All writers and clients are connected before anything is measured.
-    sleep(WINDOW).await;
 
     let mut table = ResultTable::default();
     for way in &arguments.ways {
         table.begin_run(way.to_possible_value().expect("no variant is skipped").get_name().to_owned());
         let (mut stalls, mut errors, mut ends, mut back) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for _ in 0..arguments.times {
+            // Left where the last departure sent them, the clients may all be at members that stay.
+            let poll = |(client, identity)| poll(client, identity, log.clone());
+            let pollers: JoinSet<()> = clients(&cluster, &identities).map(poll).collect();
+            sleep(SETTLE).await;
             let leader = cluster.leader().await?;
             let begun = Instant::now();
             ends.extend(depart(*way, &mut cluster, leader).await?.map(|span| span.as_secs_f64() * 1e3));
@@ -121,9 +122,9 @@ pub async fn run(arguments: Arguments) -> Result<ResultTable> {
                 let gaps = seen.gaps.iter().filter(|gap| gap.ended > begun);
                 back.extend(gaps.map(|gap| (gap.again - begun).as_secs_f64() * 1e3));
             }
+            drop(pollers);
             recover(*way, &mut cluster, leader).await?;
             log.lock().expect("no panic while locked").writes.clear();
-            sleep(Duration::from_secs(1)).await;
         }
         ensure!(errors.is_empty(), "{} writes failed, the first with: {}", errors.len(), errors[0]);
         for (name, mut millis) in [
@@ -141,6 +142,15 @@ pub async fn run(arguments: Arguments) -> Result<ResultTable> {
     let _ = stop.send(true);
     tasks.abort_all();
     Ok(table)
+}
+
+/// New clients, of which each member is the first choice of an equal share.
+fn clients(cluster: &ProcessCluster, identities: &[Identity]) -> impl Iterator<Item = (GoClient, Identity)> {
+    let servers: Vec<String> = cluster.members.iter().map(|process| process.address()).collect();
+    identities.iter().enumerate().map(move |(number, identity)| {
+        let name = DnsName::starting_at(servers.clone(), number % servers.len());
+        (GoClient::new(cluster.world.clone(), identity.clone(), name), identity.clone())
+    })
 }
 
 /// For how long each writer had no answer, at most.
