@@ -27,7 +27,7 @@ use tokio::{
 use crate::control::first_maps::FirstMaps;
 use timing::RoundTiming;
 
-/// A round lets other tasks run after it has woken so many streams, among them those streams.
+/// A round yields after it has woken this many streams, so that they and other tasks can run.
 const STREAMS_PER_TURN: usize = 16;
 /// The same if it may revoke access. In a failover, the handshakes between two turns take far longer than a short turn.
 const URGENT_STREAMS_PER_TURN: usize = 256;
