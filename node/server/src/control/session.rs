@@ -439,10 +439,16 @@ impl Session {
     }
 }
 
-/// Whether other nodes send traffic through this one.
+/// Whether other nodes send traffic through this one, or are about to.
 pub fn serves_others(state: &State, node: NodeId) -> bool {
+    let Some(row) = state.node(node) else { return false };
+    // A new host tells its services only after its first map. If such hosts were spread over a long queue, each would
+    // cause a round for all clients before it.
+    let offers_services = || !row.tags.is_empty() && !row.hostinfo.services_hash().is_empty();
     state.is_service_host(node)
-        || state.node(node).is_some_and(|row| row.enabled_routes().next().is_some() || row.hostinfo.is_app_connector())
+        || row.enabled_routes().next().is_some()
+        || row.hostinfo.is_app_connector()
+        || offers_services()
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,10 @@ use super::{
     timing::{FIRST_MAPS_WAIT_MAX, GAP, NEW_NODE_WAIT_MAX},
     *,
 };
-use crate::control::first_maps::{Priority, Ticket};
+use crate::control::{
+    first_maps::{Priority, Ticket},
+    serves_others,
+};
 
 /// Rounds over a tailnet whose nodes 1 and 2 are connected, and see each other.
 struct Fixture {
@@ -218,6 +221,22 @@ async fn clients_that_missed_a_revocation_get_their_first_maps_before_others() {
     for (place, mut ticket) in [router, third, late, first, second].into_iter().enumerate() {
         assert!(ticket.turn().now_or_never().is_some(), "place {place}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tagged_node_with_services_counts_as_a_host_before_they_are_known() {
+    let mut fixture = Fixture::new().await;
+    let text = r#"{"tagOwners": {"tag:web": []}}"#;
+    fixture.apply(Command::SetPolicy { text: text.to_owned().into(), author: "test".into() });
+    fixture.register(3);
+    for node in [2, 3] {
+        fixture.apply(Command::SetNodeTags { node: NodeId(node), tags: ["tag:web".into()].into() });
+    }
+    for node in [1, 2] {
+        let hostinfo = Hostinfo { raw: r#"{"ServicesHash":"ab"}"#.into(), ..Hostinfo::default() };
+        fixture.report(node, NodeReport { hostinfo: Some(hostinfo), ..NodeReport::default() });
+    }
+    assert_eq!([1, 2, 3].map(|node| serves_others(&fixture.state, NodeId(node))), [false, true, false]);
 }
 
 #[tokio::test(start_paused = true)]
