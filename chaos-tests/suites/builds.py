@@ -6,7 +6,7 @@ from suite import Build
 
 
 def packages(name: str, commands: str) -> Build:
-    """Each as COMMAND=DEBIAN_PACKAGE."""
+    """Each as COMMAND=DEBIAN_PACKAGE or /FILE=DEBIAN_PACKAGE."""
     return Build(f"packages for {name}", f"deploy/build/prepare.sh {commands}")
 
 
@@ -59,7 +59,10 @@ KUBERNETES = [
     python_tools("kubernetes", "deploy/build/kubernetes-requirements.txt"),
 ]
 SCHEMATHESIS = python_tools("schemathesis", "chaos-tests/openapi/requirements.txt")
-CHROMIUM = packages("the browser", "chromium=chromium")
+CHROMIUM = packages(
+    "the browser",
+    "chromium=chromium fc-list=fontconfig /usr/share/fonts/opentype/noto/NotoSansCJK-Regular.ttc=fonts-noto-cjk",
+)
 MACHINES = packages(
     "machines",
     "debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base nft=nftables ping=iputils-ping",

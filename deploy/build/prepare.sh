@@ -3,6 +3,7 @@
 #
 #   deploy/build/prepare.sh                  # a C++ compiler, make and libclang
 #   deploy/build/prepare.sh rpmbuild=rpm     # also another command, from the Debian package that has it
+#   deploy/build/prepare.sh /PATH=PACKAGE    # also a file
 #
 # It installs with apt-get, through sudo when not root. On other systems it names what is missing.
 set -euo pipefail
@@ -30,7 +31,10 @@ missing=()
 command -v "${compiler%% *}" >/dev/null || missing+=(g++)
 have_libclang || missing+=(libclang-dev)
 for tool in make=make flock=util-linux xargs=findutils "$@"; do
-    PATH=$PATH:/usr/sbin command -v "${tool%%=*}" >/dev/null || missing+=("${tool#*=}")
+    case $tool in
+    /*) [ -e "${tool%%=*}" ] ;;
+    *) PATH=$PATH:/usr/sbin command -v "${tool%%=*}" >/dev/null ;;
+    esac || missing+=("${tool#*=}")
 done
 [ ${#missing[@]} -gt 0 ] || exit 0
 

@@ -1,4 +1,5 @@
 /** Chromium, and what every visit of the console does in it. */
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import { PATIENCE } from './cluster';
@@ -6,6 +7,10 @@ import { PATIENCE } from './cluster';
 export const LIVE = '.live:not(.warn)';
 
 export function launch(): Promise<Browser> {
+  // The boxes that replace missing glyphs are narrower, so Chinese text would seem to fit where it does not.
+  if (!execFileSync('fc-list', [':lang=zh-cn']).length) {
+    throw new Error('no Chinese font is installed; install one, such as fonts-noto-cjk');
+  }
   const args = [
     '--disable-gpu',
     '--disable-quic',
