@@ -39,8 +39,8 @@ SERVICE_FILES = {
 
 
 def run(language: str, context: Context) -> None:
-    if not (CONSOLE / "node_modules").is_dir():
-        subprocess.run(["npm", "ci"], cwd=CONSOLE, check=True)
+    # The other language may begin at the same time.
+    subprocess.run(["flock", ".", "sh", "-c", "[ -d node_modules ] || npm ci"], cwd=CONSOLE, check=True)
     steps = Steps(language, context)
     desktop = Desktop("desktop", context.lab, context.logs, context.cleanup)
     browser = desktop.converse(shutil.which("node") or "node", "--eval", RUNNER, folder=CONSOLE)
