@@ -97,7 +97,9 @@ class Tailnet:
 
     def node(self, client: Client) -> Any:
         """What the cluster knows of it, asked at a member that is not the victim."""
-        return self.others[0].get(f"/cluster/nodes/{client.name}")["node"]
+        # By host name: the name of a tagged node of an earlier run is kept for its tag, so this node has a suffix.
+        ids = (node["id"] for node in self.others[0].get("/node")["nodes"] if node["name"] == client.name)
+        return self.others[0].get(f"/cluster/nodes/{next(ids, client.name)}")["node"]
 
     def confirm(self, at_victim: Sequence[Client]) -> None:
         """Makes sure that the fault hits what it is meant to hit. A busy machine can cause an election."""
