@@ -91,6 +91,9 @@ class Runner:
         # A budget is only reported, because machines differ. Several times as long means that something hangs.
         step_minutes = suite.minutes / len(suite.parts()) / suite.rounds
         hang_minutes = 10 + math.ceil(min(10 * step_minutes, 2 * suite.minutes))
+        if low_priority:
+            # It gets only the CPU time that the other suites leave, and without caches the lints compile for long.
+            hang_minutes *= 2
         hang_secs = 60 * hang_minutes
         # nextest ends a single test earlier, and so can name it.
         command = suite.command or nextest.command(suite, self._table, hang_minutes * 2 // 3)
