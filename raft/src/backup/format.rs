@@ -18,12 +18,18 @@ const SEGMENT: &[u8; 8] = b"HSRLOGS1";
 /// The last byte of the magic of a compressed file.
 const COMPRESSED: u8 = b'2';
 /// Its window of 2 MiB spans the largest policy, so each version in the history costs only its differences.
-const ZSTD_LEVEL: i32 = 6;
+const ZSTD_LEVEL: i32 = 8;
+/// Shorter matches are mostly chance in the audit log's hashes and keys, and cost more than they save.
+const MATCH_BYTES_MIN: u32 = 7;
 /// More than a member can hold.
 const BODY_BYTES_MAX: u64 = 4 << 30;
 
 pub(super) fn compress(body: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(body, ZSTD_LEVEL).expect("compression in memory does not fail")
+    let compressed = zstd::bulk::Compressor::new(ZSTD_LEVEL).and_then(|mut compressor| {
+        compressor.set_parameter(zstd::zstd_safe::CParameter::MinMatch(MATCH_BYTES_MIN))?;
+        compressor.compress(body)
+    });
+    compressed.expect("compression in memory does not fail")
 }
 
 fn decompress(bytes: &[u8]) -> io::Result<Bytes> {
