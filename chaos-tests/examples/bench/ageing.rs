@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use base64::{Engine, prelude::BASE64_STANDARD};
 use chaos_tests::{
     client::{Connection, Identity},
     harness::api::ApiClient,
@@ -73,8 +74,7 @@ pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Re
     let get = async |path: &str| cluster.ask(0, Method::GET, &format!("/api/v1/{path}"), None).await;
     let kept = get("cluster/audit?object=policy").await?["rows"].take();
     ensure!(kept == first_change && kept[0].is_object(), "the first change is no longer in the audit log");
-    let backup = cluster.api(0).send(Method::GET, "/api/v1/cluster/backup", &[], None, TIMEOUT).await?;
-    ensure!(backup.status().is_success(), "no backup: {}", backup.status());
+    let backup = BASE64_STANDARD.decode(get("cluster/backup").await?["data"].as_str().context("no backup")?)?;
 
     let mut table = ResultTable::default();
     table.begin_run(format!("{members} members"));
@@ -87,7 +87,7 @@ pub async fn run(Arguments { members, jobs, dns_edits, steps }: Arguments) -> Re
     let processes = ServerProcesses((0..members).filter_map(|member| cluster.pid(member)).collect());
     table.record("Peak of any member, including test restores (MB)", processes.largest_peak_kb()? / 1024.0, tail(10.0));
     table.record("Largest member at the end (MB)", largest(&cluster), size(20.0));
-    table.record("Full backup (MB)", backup.body().len() as f64 / 1e6, size(0.1));
+    table.record("Full backup (MB)", backup.len() as f64 / 1e6, size(0.1));
     Ok(table)
 }
 
