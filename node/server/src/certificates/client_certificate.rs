@@ -1,10 +1,10 @@
 //! The certificate clients are shown follows its source: files on this disk, or what the cluster fetched. Every member
 //! does this for itself; ordering certificates is the leader's (`orders.rs`).
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use raft::Cluster;
-use state_machine::{CertificateRequest, Command, ManagedCertificate, State, Timestamp, findings};
+use state_machine::{CertificateRequest, Command, ManagedCertificate, MemberId, State, Timestamp, findings};
 use tokio::sync::watch;
 use world::World;
 
@@ -56,11 +56,11 @@ impl CertificateFollower {
     /// Until the member ends.
     pub async fn run(mut self) {
         let mut states = self.cluster.watch();
-        let mut logged = LoggedProblems::default();
+        let (mut logged, mut recorded) = (LoggedProblems::default(), RecordedRequests::default());
         loop {
             let state = states.borrow_and_update().clone();
             self.look(&state, &mut logged);
-            let requests_sent = self.propose_request(&state).await;
+            let requests_sent = self.propose_request(&state, &mut recorded).await;
             let wait = if requests_sent { LOOK_EVERY } else { RETRY };
             let due = tokio::time::Instant::now() + wait;
             loop {
@@ -181,15 +181,19 @@ impl CertificateFollower {
     }
 
     /// Records in the cluster which certificate this member's file asks for. False: retry.
-    async fn propose_request(&self, state: &State) -> bool {
+    async fn propose_request(&self, state: &State, recorded: &mut RecordedRequests) -> bool {
         let me = self.cluster.me();
         let wanted: Vec<&CertificateRequest> =
             state.certificates().values().filter(|row| row.wanted_by.contains(&me)).map(|row| &row.request).collect();
         let request = self.request();
         let extra = self.extra.requests(request.as_ref(), state);
-        let all = || request.iter().chain(&extra);
-        let known = wanted.len() == all().count() && all().all(|request| wanted.contains(&request));
-        if known || state.member(me).is_none() {
+        let all = Vec::from_iter(request.iter().chain(&extra).cloned());
+        recorded.forget_if_a_member_left(state);
+        if wanted.len() == all.len() && all.iter().all(|request| wanted.contains(&request)) {
+            recorded.requests = Some(all);
+            return true;
+        }
+        if recorded.requests.as_ref() == Some(&all) || state.member(me).is_none() {
             return true;
         }
         let command = Command::WantCertificate { member: me, request, extra };
@@ -200,8 +204,9 @@ impl CertificateFollower {
                     findings::certificate_request_failing::CODE,
                     refused.as_deref().map(findings::certificate_request_failing),
                 );
-                if let Err(refusal) = applied.answer {
-                    tracing::error!(%refusal, "certificate request rejected");
+                match applied.answer {
+                    Ok(_) => recorded.requests = Some(all),
+                    Err(refusal) => tracing::error!(%refusal, "certificate request rejected"),
                 }
                 true
             }
@@ -210,6 +215,26 @@ impl CertificateFollower {
                 false
             }
         }
+    }
+}
+
+/// The latest request for a name replaces earlier ones, and cancels the pending order. A member does not repeat its own, or two
+/// members with different options would replace each other's without end.
+#[derive(Default)]
+struct RecordedRequests {
+    requests: Option<Vec<CertificateRequest>>,
+    /// All members that request a certificate.
+    members: BTreeSet<MemberId>,
+}
+
+impl RecordedRequests {
+    /// The request in effect may be that of the member that left.
+    fn forget_if_a_member_left(&mut self, state: &State) {
+        let members = state.certificates().values().flat_map(|row| row.wanted_by.iter().copied()).collect();
+        if !self.members.is_subset(&members) {
+            self.requests = None;
+        }
+        self.members = members;
     }
 }
 

@@ -62,6 +62,8 @@ pub async fn run(cluster: Cluster, outside: AcmeHttp, by: String) {
             let done = tokio::select! { biased;
                 // The order stays in State: whoever leads now goes on with it.
                 () = leads_no_more(&cluster) => continue,
+                // The members no longer answer the challenges of this order.
+                () = request_replaced(&cluster, &row) => continue,
                 done = Box::pin(attempt.fetch(&row)) => done,
             };
             match done {
@@ -172,6 +174,14 @@ async fn lead_changed(status: &mut tokio::sync::watch::Receiver<raft::RaftStatus
         }
     }
     std::future::pending().await
+}
+
+async fn request_replaced(cluster: &Cluster, row: &ManagedCertificate) {
+    let is_current =
+        |state: &State| state.certificates().get(&row.request.name).is_some_and(|it| it.request == row.request);
+    if cluster.watch().wait_for(|state| !is_current(state)).await.is_err() {
+        std::future::pending().await
+    }
 }
 
 async fn leads_no_more(cluster: &Cluster) {

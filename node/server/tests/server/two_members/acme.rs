@@ -259,7 +259,7 @@ impl Authority {
         let expected = format!("{}.{}", order.token, order.thumbprint);
         let ask = self.ask.subscribe().wait_for(Option::is_some).await.unwrap().unwrap();
         let found = match ask {
-            Ask::Http(addr) if kind == "http-01" => http_answer(addr, &order.token).await == expected,
+            Ask::Http(addr) if kind == "http-01" => http_answer(addr, &order.token).await == Some(expected),
             Ask::Tls(addr) if kind == "tls-alpn-01" => alpn_answer(addr).await == Sha256::digest(&expected).to_vec(),
             _ => false,
         };
@@ -306,15 +306,14 @@ async fn handshake(config: ClientConfig, addr: SocketAddr) -> std::io::Result<Ce
     Ok(stream.get_ref().1.peer_certificates().unwrap()[0].clone().into_owned())
 }
 
-async fn http_answer(addr: SocketAddr, token: &str) -> String {
+async fn http_answer(addr: SocketAddr, token: &str) -> Option<String> {
     let mut stream = world::real::world().net.connect(&addr.to_string()).await.unwrap();
     let request =
         format!("GET /.well-known/acme-challenge/{token} HTTP/1.1\r\nHost: {NAME}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    answer.split_once("\r\n\r\n").unwrap().1.to_owned()
+    answer.starts_with("HTTP/1.1 200").then(|| answer.split_once("\r\n\r\n").unwrap().1.to_owned())
 }
 
 /// The hash in the certificate a member shows to `acme-tls/1` (RFC 8737, section 3).
@@ -512,6 +511,33 @@ async fn a_stored_directory_is_used_without_a_restart_and_the_old_certificate_se
     }
     one.server.drain().await;
     two.server.drain().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_different_request_restarts_the_order_once_and_lasts_until_its_member_is_removed() {
+    let authority = Authority::start(Duration::from_secs(86_400)).await;
+    let mut acme = authority.acme(AcmeChallengeKind::Http01);
+    let one = Member::start_with(|options| options.client_acme = Some(acme.clone())).await;
+    let ordered = async |number: usize| {
+        let url = format!("{}/order/{number}", authority.base);
+        let is_pending = |state: &Arc<state_machine::State>| {
+            state.certificates().get(NAME).and_then(|row| row.order.as_ref()).is_some_and(|order| order.url == url)
+        };
+        drop(within(one.server.cluster().watch().wait_for(is_pending)).await.unwrap());
+    };
+    ordered(1).await;
+
+    acme.request.email = "bob@example.com".into();
+    let two = joined(&one, "hs2", |options| options.client_acme = Some(acme.clone())).await;
+    ordered(2).await;
+    authority.ask.send_replace(Some(Ask::Http(one.server.plain_addr().unwrap())));
+    let row = issued(&authority, &two, "").await;
+    assert_eq!((authority.orders(), row.request), (2, acme.request));
+
+    one.server.cluster().remove_member(two.server.cluster().me(), true, "test").await.unwrap();
+    let is_restored = |state: &Arc<state_machine::State>| state.certificates()[NAME].request.email == "ann@example.com";
+    drop(within(one.server.cluster().watch().wait_for(is_restored)).await.unwrap());
+    one.server.drain().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
