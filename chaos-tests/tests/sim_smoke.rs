@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use chaos_tests::sim::SimulationReport;
+
 /// Whether it passed, and what it printed.
 fn simulate(arguments: &str) -> (bool, String) {
     let output = Command::new(chaos_tests::programs::simulator().unwrap()).args(arguments.split(' ')).output().unwrap();
@@ -13,6 +15,19 @@ fn disks_that_lie_are_caught() {
     let (passed, printed) = simulate("--seeds 4 --from 1 --storm 15 --lying-disks");
     assert!(!passed && printed.contains("FAILED"), "an invariant is broken; the run is not void: {printed}");
     assert!(printed.contains("reproduce: "), "a failing seed says how to see it again: {printed}");
+}
+
+#[test]
+fn the_fault_phase_continues_until_the_leader_has_changed_and_a_member_was_replaced() {
+    let (passed, printed) = simulate("--reproduce 8 --class rough --storm 1");
+    assert!(passed, "{printed}");
+    let report = |printed: &str| serde_json::from_str::<SimulationReport>(printed.trim()).expect(printed);
+    let whole = report(&printed);
+    assert!(whole.leaders >= 2 && whole.strikes.len() >= 5, "{printed}");
+
+    let faults = Vec::from_iter(whole.strikes.iter().map(usize::to_string)).join(",");
+    let (_, printed) = simulate(&format!("--reproduce 8 --class rough --storm 1 --only {faults}"));
+    assert_eq!(report(&printed).strikes, whole.strikes, "--minimise must reach the later faults");
 }
 
 #[test]

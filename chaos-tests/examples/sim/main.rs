@@ -61,7 +61,7 @@ pub struct RunOptions {
     jobs: usize,
     #[arg(long, default_value_t = 6, global = true)]
     devices: u64,
-    /// Simulated seconds in which faults are injected.
+    /// Simulated seconds in which faults are injected; more if these did too little.
     #[arg(long, default_value_t = 20, global = true)]
     storm: u64,
     /// Only these faults of the schedule: `--only 3,4`; `--only none`: no faults at all.

@@ -53,6 +53,7 @@ pub async fn minimise(run: &RunOptions, seed: u64) -> Result<bool> {
 
 /// In Rust. The seed repeats its run only at this commit; a script provokes the same situation later.
 fn as_script(plan: &SimulationPlan) -> String {
+    let faults = plan.faults();
     let mut text = format!(
         "Script {{ members: {}, wide_area: {:?}, backups: {}, restarts: {}, ..Script::new(\"NAME\", SeedClass::{:?}, {}) }}",
         plan.founders(),
@@ -60,9 +61,9 @@ fn as_script(plan: &SimulationPlan) -> String {
         plan.backups(),
         plan.restarts(),
         plan.class,
-        plan.fault_phase().as_millis(),
+        faults.iter().map(|fault| fault.at).fold(plan.fault_phase(), Ord::max).as_millis(),
     );
-    for fault in plan.faults() {
+    for fault in faults {
         text += &format!("\n    .once({}, FaultTarget::{:?}, {:?})", fault.at.as_millis(), fault.whom, fault.fault);
     }
     for (at, task) in plan.maintenance() {

@@ -43,6 +43,11 @@ enum MembershipChange {
 }
 
 impl Membership {
+    /// Whether the cluster has begun to grow, or a machine was wiped.
+    pub fn has_begun(&self) -> bool {
+        self.grown || self.wiped.is_some()
+    }
+
     /// The machines on which members should run.
     pub fn expected(&self, founders: u64) -> BTreeSet<u64> {
         let all = if self.grown { 5 } else { founders };

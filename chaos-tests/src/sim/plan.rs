@@ -16,6 +16,9 @@ use super::{
 };
 use crate::nemesis::{self, ScheduledFault};
 
+/// How much longer than planned the fault phase lasts at most.
+const EXTENSION_MAX: Duration = Duration::from_secs(120);
+
 /// What a seed is about. Everything else is the same in all classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SeedClass {
@@ -88,7 +91,7 @@ impl SimulationPlan {
         }
     }
 
-    /// How long faults begin.
+    /// How long faults begin, at least.
     pub fn fault_phase(&self) -> Duration {
         match &self.script {
             Some(script) => script.lasting,
@@ -97,14 +100,14 @@ impl SimulationPlan {
         }
     }
 
-    /// The faults, in the order of their times.
+    /// The faults, in the order of their times. Those after the fault phase are injected only if a run needs more.
     pub fn faults(&self) -> Vec<ScheduledFault> {
         let (only, seed) = (self.only.as_ref(), derive_seed(self.seed, 4));
         let is_kept = |fault: &&ScheduledFault| only.is_none_or(|only| only.contains(&fault.number));
         match (&self.script, self.class) {
             (Some(script), _) => script.faults.iter().filter(is_kept).cloned().collect(),
             (None, SeedClass::Wide) => nemesis::wide_area_schedule(seed, self.machines(), self.fault_phase(), only),
-            (None, _) => nemesis::fault_schedule(seed, self.machines(), self.fault_phase(), only),
+            (None, _) => nemesis::fault_schedule(seed, self.machines(), self.fault_phase() + EXTENSION_MAX, only),
         }
     }
 

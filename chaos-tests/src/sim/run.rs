@@ -266,7 +266,8 @@ impl Simulation<'_> {
             is_wide && (!this.repairs.is_empty() || !this.down.is_empty() || this.undisturbed_from > this.net.elapsed())
         };
         let mut availability = Availability::default();
-        while self.net.elapsed() < begin + self.plan.fault_phase() || is_lasting(self) {
+        let mut end = begin + self.plan.fault_phase();
+        while self.net.elapsed() < end || is_lasting(self) {
             self.step()?;
             self.repair_due(false);
             let now = self.net.elapsed() - begin;
@@ -280,6 +281,9 @@ impl Simulation<'_> {
             }
             self.roll();
             availability.observe(self);
+            if let Some(next) = strikes.front().filter(|_| self.net.elapsed() >= end && self.needs_more_faults()) {
+                end = begin + next.at;
+            }
         }
         availability.check(self)
     }

@@ -1,7 +1,5 @@
 //! What a run has exercised, and whether that is enough to count as a pass.
 
-use std::time::Duration;
-
 use super::{HEARD_AFTER_WATCHDOG, Simulation};
 use crate::sim::plan::{SeedClass, SimulationPlan, SimulationReport};
 
@@ -42,9 +40,36 @@ impl Simulation<'_> {
         }
     }
 
-    /// What a run of this class must have exercised. A shortened schedule needs no faults.
+    /// Whether the fault phase goes on: a random schedule may have spared the leader, or never left the cluster whole
+    /// for a replacement. A shortened schedule is injected to its end.
+    pub(super) fn needs_more_faults(&self) -> bool {
+        let changes_members = matches!(self.plan.class, SeedClass::Churn | SeedClass::Rough);
+        self.plan.only.is_some()
+            || (changes_members && !self.membership.has_begun())
+            || self.required_faults().iter().any(|(_, had, least)| had < least)
+    }
+
+    /// What is counted, how many there were, and how many there must be. A shortened schedule needs no faults.
+    fn required_faults(&self) -> Vec<(&'static str, u64, u64)> {
+        let faults = self.struck.len() as u64;
+        if self.plan.script.is_some() {
+            // One that finds its member down is left out.
+            vec![("faults", faults, self.plan.faults().len().div_ceil(2) as u64)]
+        } else if self.plan.only.is_some() {
+            Vec::new()
+        } else if self.plan.class == SeedClass::Wide {
+            vec![("faults", faults, 1)]
+        } else {
+            vec![
+                ("faults", faults, 5),
+                ("crashes or partitions", self.crashes + self.partitions, 2),
+                ("leaders", self.leaders.len() as u64, 2),
+            ]
+        }
+    }
+
+    /// What a run of this class must have exercised.
     pub(super) fn void(&self, verdict: &SimulationReport) -> Vec<String> {
-        let storm = self.plan.only.is_none() && self.plan.storm >= Duration::from_secs(15);
         let uses = |words: &[&str]| -> u64 {
             let features = self.shared.features.borrow();
             features
@@ -78,22 +103,12 @@ impl Simulation<'_> {
         if self.plan.restarts() {
             owed.push(("planned restarts", self.rolling.restarted, SimulationPlan::FOUNDERS));
         }
-        if self.plan.script.is_some() {
-            // One that finds its member down is left out.
-            owed.push(("faults", verdict.strikes.len() as u64, self.plan.faults().len().div_ceil(2) as u64));
-        } else if storm && self.plan.class == SeedClass::Wide {
-            owed.push(("faults", verdict.strikes.len() as u64, 1));
-        } else if storm {
-            owed.extend([
-                ("faults", verdict.strikes.len() as u64, 5),
-                ("crashes or partitions", verdict.crashes + verdict.partitions, 2),
-                ("leaders", verdict.leaders, 2),
-            ]);
-            match self.plan.class {
-                SeedClass::Churn => owed.push(("members that came and went", self.membership.changes, 4)),
-                SeedClass::Rough => owed.push(("members that were replaced", self.membership.changes, 1)),
-                SeedClass::Trio | SeedClass::Patient | SeedClass::Wide => {}
-            }
+        owed.extend(self.required_faults());
+        match self.plan.class {
+            _ if self.plan.script.is_some() || self.plan.only.is_some() => {}
+            SeedClass::Churn => owed.push(("members that came and went", self.membership.changes, 4)),
+            SeedClass::Rough => owed.push(("members that were replaced", self.membership.changes, 1)),
+            SeedClass::Trio | SeedClass::Patient | SeedClass::Wide => {}
         }
         let missed = owed.into_iter().filter(|(_, had, owed)| had < owed);
         missed.map(|(what, had, owed)| format!("{had} {what} instead of at least {owed}")).collect()
