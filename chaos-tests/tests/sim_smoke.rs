@@ -31,6 +31,16 @@ fn the_fault_phase_continues_until_the_leader_has_changed_and_a_member_was_repla
 }
 
 #[test]
+fn a_recorded_run_can_be_replayed() {
+    let trace = tempfile::NamedTempFile::new().unwrap();
+    let trace = trace.path().display();
+    let (passed, printed) = simulate(&format!("--reproduce 1 --storm 1 --trace {trace}"));
+    assert!(passed, "{printed}");
+    let (passed, printed) = simulate(&format!("replay {trace} --only fault,repair --from 1 --at 0.5"));
+    assert!(passed && printed.contains(" fault ") && !printed.contains(" statuses "), "{printed}");
+}
+
+#[test]
 fn a_mutant_counts_only_if_its_own_invariant_breaks() {
     let (passed, printed) = simulate("mutants --mutant address-given-twice --from 1");
     assert!(passed, "{printed}");

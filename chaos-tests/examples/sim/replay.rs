@@ -10,8 +10,9 @@ use clap::Parser;
 pub struct Replay {
     file: PathBuf,
     /// The first event to show.
+    // It must have the type of the global `--from`, which receives the same value.
     #[arg(long, default_value_t = 0)]
-    from: usize,
+    from: u64,
     /// How many events to show; 0: all.
     #[arg(long, default_value_t = 200)]
     count: usize,
@@ -62,7 +63,7 @@ impl Replay {
     fn lines(&self, text: &str) -> Vec<String> {
         let events = text.lines().enumerate().filter_map(|(number, line)| Some((number, parse(line)?)));
         let wanted = events.filter(|(number, event)| {
-            *number >= self.from
+            *number as u64 >= self.from
                 && self.at.is_none_or(|at| event.at >= at)
                 && self.host.is_none_or(|host| event.host == host)
                 && (self.only.is_empty() || self.only.iter().any(|only| only == event.what))
