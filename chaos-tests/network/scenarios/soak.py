@@ -33,6 +33,9 @@ DISK_GROWTH_MIB = 100
 DESCRIPTOR_GROWTH = 20
 # A job joins every 5 s and runs for 30. Every second one is cancelled, and its node stays for 30 minutes.
 CI_NODES_MAX = 210
+# By default the audit log grows for a year, which would look like a leak. This one is full in the first half.
+AUDIT_ROWS = 1000
+AUDIT_SETTINGS = f"  audit_rows: {AUDIT_ROWS}\n  audit_retention: 1m\n"
 
 
 @dataclass(frozen=True)
@@ -53,6 +56,7 @@ def run(context: Context) -> None:
         lab.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup), context.cleanup
     )
     for member in members:
+        member.configure("cluster", AUDIT_SETTINGS)
         configure_backups(member, store.endpoint)
     faults.install_clock(members[0])
     faults.move_to_small_volume(members[0], context.cleanup)
@@ -76,6 +80,8 @@ def run(context: Context) -> None:
     results.count("users at the end", len(members[0].get("/user")["users"]))
     nodes = members[0].get("/node")["nodes"]
     results.count("nodes of CI jobs at the end", sum("tag:ci" in node["tags"] for node in nodes), CI_NODES_MAX)
+    audit_entries = int(members[0].run("hsraft audit export 2>/dev/null | wc -l"))
+    results.count("audit entries at the end, routine and others", audit_entries, 2 * AUDIT_ROWS)
     journals = (machine.run("journalctl --unit 'hsraft*'") for machine in [*members, relay])
     results.count("panics", sum(journal.count("panicked") for journal in journals), goal=0)
     for member in members:
