@@ -35,6 +35,8 @@ DESCRIPTOR_GROWTH = 20
 CI_NODES_MAX = 210
 # By default the audit log grows for a year, which would look like a leak. This one is full in the first half.
 AUDIT_ROWS = 1000
+# An export also has the entries that are added while it runs.
+AUDIT_ENTRIES_MAX = 2 * AUDIT_ROWS + 50
 AUDIT_SETTINGS = f"  audit_rows: {AUDIT_ROWS}\n  audit_retention: 1m\n"
 
 
@@ -81,7 +83,7 @@ def run(context: Context) -> None:
     nodes = members[0].get("/node")["nodes"]
     results.count("nodes of CI jobs at the end", sum("tag:ci" in node["tags"] for node in nodes), CI_NODES_MAX)
     audit_entries = int(members[0].run("hsraft audit export 2>/dev/null | wc -l"))
-    results.count("audit entries at the end, routine and others", audit_entries, 2 * AUDIT_ROWS)
+    results.count("audit entries at the end, routine and others", audit_entries, AUDIT_ENTRIES_MAX)
     journals = (machine.run("journalctl --unit 'hsraft*'") for machine in [*members, relay])
     results.count("panics", sum(journal.count("panicked") for journal in journals), goal=0)
     for member in members:
