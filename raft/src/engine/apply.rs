@@ -136,9 +136,13 @@ impl StateMachine {
         applied
     }
 
-    fn announce(&mut self, state: State) {
+    async fn announce(&mut self, state: State) -> io::Result<()> {
         self.state = Arc::new(state);
-        self.publisher.put(self.state.clone());
+        if self.publisher.put(self.state.clone()) {
+            return Ok(());
+        }
+        // This member is writing its quarantine report. An earlier error would end the process before that is done.
+        Err(io::Error::other(self.store.broken.wait().await))
     }
 }
 
@@ -267,7 +271,7 @@ impl RaftStateMachine<Types> for StateMachine {
             self.position_changes(&mut changes, with_membership);
             self.store.write(changes).await?;
             world::failpoint!("apply.batch.written", Err);
-            self.announce(batch.state);
+            self.announce(batch.state).await?;
             world::failpoint!("apply.answer.before", Err);
             if let Some(sample) = batch.sample {
                 self.samples.send_replace(Some(Arc::new(sample)));
@@ -315,8 +319,7 @@ impl RaftStateMachine<Types> for StateMachine {
         self.store.write_durably(changes).await?;
         world::failpoint!("snapshot.install.after", Err);
         tracing::info!(revision = %state.revision(), "snapshot installed");
-        self.announce(state);
-        Ok(())
+        self.announce(state).await
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
@@ -325,3 +328,47 @@ impl RaftStateMachine<Types> for StateMachine {
 }
 
 pub type Raft = openraft::Raft<Types, StateMachine>;
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use futures::FutureExt;
+
+    use super::*;
+    use crate::{
+        interface::{
+            fatal::Abandoned,
+            options::{Options, StartMode},
+        },
+        member::cluster::Cluster,
+    };
+
+    #[tokio::test]
+    async fn no_write_is_acknowledged_after_the_lost_ones_were_listed() {
+        let folder = tempfile::tempdir().unwrap();
+        let founding = StartMode::FoundIfEmpty { settings: Box::default(), secrets: vec![] };
+        let options = Options::for_tests("hs1", folder.path(), founding);
+        let member = Cluster::start(options, &world::real::world()).await.unwrap();
+        let create = |name: &str| {
+            let [display_name, email, profile_pic_url] = Default::default();
+            member.propose("test", Command::CreateUser { name: name.into(), display_name, email, profile_pic_url })
+        };
+        let lost_from = Some(create("listed").await.unwrap().revision.0);
+
+        // The two steps of `Greeter::abandon`, with a write between them.
+        let greeter = &member.core.replica.dialer.greeter;
+        let why = Fatal::Superseded(Abandoned { why: "replaced".into(), lost_from });
+        (greeter.report)(&why);
+        let answer = tokio::time::timeout(Duration::from_secs(1), create("late")).await;
+        assert!(!matches!(answer, Ok(Ok(_))), "{answer:?}");
+        assert!(member.latest().user_by_name("late").is_none());
+        assert_eq!(member.fatal().now_or_never(), None, "the report may still be incomplete");
+        greeter.stop.report(why.clone());
+
+        assert_eq!(member.fatal().await, why);
+        let report = world::real::world().disk.read(&folder.path().join("quarantine.txt")).unwrap().unwrap();
+        assert!(String::from_utf8_lossy(&report).contains("(listed)"));
+        member.shutdown().await;
+    }
+}

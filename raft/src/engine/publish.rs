@@ -11,7 +11,7 @@ use tokio::sync::{oneshot, watch};
 
 use crate::transport::deadline::Deadline;
 
-/// By revision; `None` once the publisher is gone.
+/// By revision; `None` once nothing more is published.
 type Waiting = Arc<Mutex<Option<BTreeMap<u64, Vec<oneshot::Sender<()>>>>>>;
 
 /// The end that publishes; there is one.
@@ -42,19 +42,20 @@ pub fn state_channel(state: Arc<State>) -> (StatePublisher, StateReader) {
 }
 
 impl StatePublisher {
-    /// Publishes a State and wakes everyone who waits for its revision.
-    pub fn put(&self, state: Arc<State>) {
+    /// Publishes a State and wakes everyone who waits for its revision. False after [`StateReader::freeze`].
+    pub fn put(&self, state: Arc<State>) -> bool {
         let next = state.revision().0 + 1;
-        self.latest.send_replace(state);
-        let due = {
+        // The previous State is freed outside the lock.
+        let (_previous, due) = {
             let mut waiting = self.waiting.lock().expect("nobody panics while holding the waiters");
-            let Some(waiting) = &mut *waiting else { return };
+            let Some(waiting) = &mut *waiting else { return false };
             let later = waiting.split_off(&next);
-            std::mem::replace(waiting, later)
+            (self.latest.send_replace(state), std::mem::replace(waiting, later))
         };
         for waiter in due.into_values().flatten() {
             let _ = waiter.send(());
         }
+        true
     }
 }
 
@@ -66,6 +67,12 @@ impl Drop for StatePublisher {
 }
 
 impl StateReader {
+    /// Ends publishing, and returns the last State. It has every write that this member acknowledges.
+    pub fn freeze(&self) -> Arc<State> {
+        *self.waiting.lock().expect("nobody panics while holding the waiters") = None;
+        self.latest.borrow().clone()
+    }
+
     /// The latest State, once it is at `revision` or later.
     pub async fn at_least(&self, revision: Revision, until: &Deadline) -> Result<Arc<State>, WaitError> {
         if let Some(state) = self.reached(revision) {
@@ -105,6 +112,17 @@ mod tests {
         let mut state = State::default();
         state.advance(Revision(revision));
         Arc::new(state)
+    }
+
+    #[tokio::test]
+    async fn nothing_is_published_after_a_freeze() {
+        let (publisher, published) = state_channel(at(1));
+        let waiter = published.wait_for(Revision(3)).unwrap();
+        assert!(publisher.put(at(2)));
+        assert_eq!(published.freeze().revision(), Revision(2));
+        assert!(!publisher.put(at(3)));
+        assert_eq!(published.latest.borrow().revision(), Revision(2));
+        assert!(waiter.await.is_err());
     }
 
     #[tokio::test]

@@ -157,11 +157,6 @@ pub async fn record_fingerprints(
 pub async fn watch_disk(integrity: Arc<Integrity>, broken: FatalSignal) {
     match broken.wait().await {
         Fatal::Quarantined(why) => quarantine(&integrity, &why).await,
-        why @ (Fatal::Forked(_) | Fatal::Superseded(_)) => {
-            // Again, with what was applied while the first report was written.
-            integrity.replica.quarantine_report.report_abandoned(&why, &integrity.replica.latest.borrow().clone());
-            integrity.replica.fatal.report(why);
-        }
         why => integrity.replica.fatal.report(why),
     }
 }

@@ -319,7 +319,7 @@ fn new_greeter(
     options: &Options,
     world: &World,
 ) -> Arc<Greeter> {
-    let (log, report) = (log.weak(), QuarantineReport::new(options, world));
+    let (log, report, published) = (log.weak(), QuarantineReport::new(options, world), published.clone());
     Arc::new(Greeter {
         process: world.entropy.u64(),
         incarnation: member.identity.incarnation,
@@ -329,7 +329,7 @@ fn new_greeter(
         memory: OnceLock::new(),
         has_connected: false.into(),
         exposed: OnceLock::new(),
-        report: Box::new(move |why, state| report.report_abandoned(why, state)),
+        report: Box::new(move |why| report.report_abandoned(why, &published.freeze())),
         // This also keeps anything more from being written.
         stop: member.store.broken.clone(),
         copies: Mutex::default(),

@@ -79,8 +79,6 @@ struct Hello {
     history: LogHistory,
 }
 
-type WriteReport = Box<dyn Fn(&Fatal, &State) + Send + Sync>;
-
 /// This member's side of the exchange.
 pub struct Greeter {
     /// A random number for this run of the program.
@@ -96,8 +94,8 @@ pub struct Greeter {
     pub has_connected: AtomicBool,
     /// Set as soon as this member knows that it is a copy; `stop` follows when it has said so.
     pub exposed: OnceLock<Fatal>,
-    /// Writes the report of a member whose log is abandoned.
-    pub report: WriteReport,
+    /// Ends acknowledgements, and writes the report of a member whose log is abandoned.
+    pub report: Box<dyn Fn(&Fatal) + Send + Sync>,
     pub stop: FatalSignal,
     pub copies: Mutex<BTreeMap<MemberId, (Instant, StoppedCopy)>>,
 }
@@ -117,8 +115,7 @@ impl Greeter {
     /// Stops this member, which must not start again. The report comes first, because the process may end at once.
     pub fn abandon(&self, why: Fatal) {
         if self.stop.get().is_none() {
-            let state = self.latest.borrow().clone();
-            (self.report)(&why, &state);
+            (self.report)(&why);
             self.stop.report(why);
         }
     }

@@ -36,7 +36,7 @@ pub async fn watch_for_successor(lineage: Arc<Lineage>, place: watch::Receiver<C
     let others =
         lineage.replica.others().into_iter().filter_map(|member| lineage.replica.dialer.book.advertised(member));
     offer(&lineage, others.filter(|_| !mutants::is_active("note-not-passed-on")).collect()).await;
-    let why = note.verdict_on(&lineage.replica.latest.borrow().clone());
+    let why = note.verdict_on(&lineage.replica.published.freeze());
     lineage.replica.dialer.greeter.abandon(why);
 }
 
