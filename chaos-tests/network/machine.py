@@ -113,6 +113,9 @@ class Machine:
         """What `hsraft status` shows, without the cost of a process."""
         return self.get("/cluster/status")
 
+    def count_audit_entries(self) -> int:
+        return int(self.run("set -o pipefail; hsraft audit export 2>/dev/null | wc -l"))
+
     def metric(self, name: str) -> float:
         """The sum over its labels; 0 when it is not exported."""
         with inside(self.host.namespace), closing(http.client.HTTPConnection("127.0.0.1", METRICS_PORT, 10)) as server:

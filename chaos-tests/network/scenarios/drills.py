@@ -30,12 +30,12 @@ def run(round_trip_ms: int, context: Context) -> None:
     driver = tailnet.others[0]
     for name in _names(driver):
         cluster.wait_until_healthy(tailnet.members)
-        before = _audit_entries(driver)
+        before = driver.count_audit_entries()
         report = _drill(context, driver, name)
         context.results.count(f"{name} does not pass", report["verdict"] != "PASS", 0)
         # The audit log also records a new CA.
         context.results.count(
-            f"{name}: audit entries", _audit_entries(driver) - before, None if name == "ca-rotate" else 1
+            f"{name}: audit entries", driver.count_audit_entries() - before, None if name == "ca-rotate" else 1
         )
 
 
@@ -88,10 +88,6 @@ def _prepare(round_trip_ms: int, context: Context) -> tuple[Tailnet, Client]:
 
 def _names(member: Machine) -> list[str]:
     return [it["name"] for it in json.loads(member.run("hsraft drill list -o json")) if it["stage"] == "cluster"]
-
-
-def _audit_entries(member: Machine) -> int:
-    return int(member.run("hsraft audit export 2>/dev/null | wc -l"))
 
 
 def _drill(context: Context, member: Machine, name: str) -> Any:

@@ -82,7 +82,7 @@ def run(context: Context) -> None:
     results.count("users at the end", len(members[0].get("/user")["users"]))
     nodes = members[0].get("/node")["nodes"]
     results.count("nodes of CI jobs at the end", sum("tag:ci" in node["tags"] for node in nodes), CI_NODES_MAX)
-    audit_entries = int(members[0].run("hsraft audit export 2>/dev/null | wc -l"))
+    audit_entries = members[0].count_audit_entries()
     results.count("audit entries at the end, routine and others", audit_entries, AUDIT_ENTRIES_MAX)
     journals = (machine.run("journalctl --unit 'hsraft*'") for machine in [*members, relay])
     results.count("panics", sum(journal.count("panicked") for journal in journals), goal=0)
