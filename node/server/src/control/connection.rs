@@ -7,6 +7,9 @@
 //! up, 16 minutes later, and sends its next poll there. It never reuses one that has received GOAWAY, and lets the open
 //! streams run on. So a connection is retired as soon as it has its request, and the next request is dialled anew.
 //!
+//! **A limit of one stream** covers the round trip between the handshake and that GOAWAY. The limit leaves with the end of
+//! the handshake, and Go counts an unanswered request against it even after cancelling it.
+//!
 //! A retired connection that has only its map stream left needs little of HTTP/2, and continues without `h2`.
 //!
 //! | module | content |
@@ -26,7 +29,8 @@ mod tap;
 use std::{io, pin::pin, time::Duration};
 
 use h2::RecvStream;
-use http::Request;
+use http::{HeaderMap, Request, header};
+use state_machine::mutants;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::body::ControlResponse;
@@ -36,6 +40,21 @@ use link::Pinger;
 
 /// Between GOAWAY and closing the connection.
 pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A client that keeps its connection opens one map stream, and some updates and answers to pings beside it.
+const STREAMS_MAX: u32 = 64;
+/// From 1.90 on, Go repeats a request that exceeds the limit of streams on another connection. Before, the request fails.
+const REPEATS_REQUESTS_SINCE: u16 = 130;
+
+/// Whether a request with these headers is from Go's HTTP client.
+pub(super) fn is_from_go(headers: &HeaderMap) -> bool {
+    headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Go-http-client/"))
+}
+
+/// How many requests a client with this capability version may have open on one connection.
+pub(super) fn streams_max(may_redial: bool, is_go: bool, version: u16) -> u32 {
+    let dials_again = may_redial && is_go && version >= REPEATS_REQUESTS_SINCE;
+    if dials_again && !mutants::is_active("second-stream-allowed") { 1 } else { STREAMS_MAX }
+}
 
 /// The time over which so many clients are disconnected: two milliseconds each, so that the other members can compute
 /// maps for them (500 a second), and at most so long that all are gone in time.
@@ -74,12 +93,13 @@ pub async fn serve<F: Future<Output = ControlResponse> + Send + 'static>(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     link: &ClientLink,
     limits: &ServerLimits,
+    streams_max: u32,
     answer: impl Fn(Request<RecvStream>) -> F,
     closing: impl Future<Output = ()>,
 ) -> Result<(), ConnectionError> {
     let (mut closing, mut pinger) = (pin!(closing), Pinger::new(link, limits));
     // Boxed, so that its memory is freed.
-    match Box::pin(requests::serve(stream, &mut pinger, limits, answer, closing.as_mut())).await? {
+    match Box::pin(requests::serve(stream, &mut pinger, limits, streams_max, answer, closing.as_mut())).await? {
         Some(mut stream) => stream.serve(&mut pinger, closing).await,
         None => Ok(()),
     }

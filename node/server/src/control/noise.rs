@@ -51,7 +51,8 @@ pub fn public_key(private: &[u8; 32]) -> MachineKey {
 
 /// The server's part: answers an initiation and returns the stream inside.
 ///
-/// `buffered` is what the HTTP parser read beyond the upgrade request. Answer and early payload leave in one write.
+/// `buffered` is what the HTTP parser read beyond the upgrade request. Answer and early payload leave with the first
+/// flush of the stream, so that a client cannot finish its handshake without having the settings of HTTP/2.
 pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
     mut stream: S,
     buffered: &[u8],
@@ -70,16 +71,11 @@ pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         }
     };
     let mut records = frame::Records::new(secured.transport);
-    let mut out = answer.to_vec();
+    let mut out = BytesMut::from(&answer[..]);
     if let Some(node_key_challenge) = challenge {
-        let early = EarlyNoise { node_key_challenge }.to_wire();
-        let mut sealed = BytesMut::new();
-        records.seal(&early, &mut sealed)?;
-        out.extend_from_slice(&sealed);
+        records.seal(&EarlyNoise { node_key_challenge }.to_wire(), &mut out)?;
     }
-    stream.write_all(&out).await?;
-    stream.flush().await?;
-    Ok(NoiseStream::new(stream, records, buffered, secured.peer, secured.version, false))
+    Ok(NoiseStream::new(stream, records, buffered, secured.peer, secured.version, false).beginning_with(out))
 }
 
 /// The client's part: asks for the upgrade over a fresh connection and returns the stream inside. An early payload is
@@ -140,6 +136,8 @@ async fn read_some<S: AsyncRead + Unpin>(stream: &mut S, into: &mut Vec<u8>) -> 
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
+
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
@@ -169,7 +167,10 @@ mod tests {
             let initiation = BASE64_STANDARD.decode(line.split_once(": ").unwrap().1).unwrap();
             far.write_all(b"HTTP/1.1 101 Switching Protocols\r\n\r\n").await.unwrap();
             let challenge = challenge.then_some(ChallengeKey([7; 32]));
-            accept(far, &[], &server_private, &initiation, challenge, &counting_entropy(3)).await.unwrap()
+            let mut stream =
+                accept(far, &[], &server_private, &initiation, challenge, &counting_entropy(3)).await.unwrap();
+            stream.flush().await.unwrap();
+            stream
         });
         let client = connect(near, "x", &[1; 32], &public_key(&server_private), 130, &counting_entropy(90)).await;
         (client.unwrap(), server.await.unwrap())
@@ -201,6 +202,17 @@ mod tests {
             server.read_to_end(&mut heard).await.unwrap();
             assert_eq!(heard, b"ping");
         }
+    }
+
+    #[tokio::test]
+    async fn the_answer_leaves_together_with_the_first_record() {
+        let ((mut near, far), private) = (tokio::io::duplex(1024), [9; 32]);
+        let (_, initiation) = handshake::initiate(&[1; 32], &public_key(&private), 130, &counting_entropy(0)).unwrap();
+        let mut server = accept(far, &[], &private, &initiation, None, &counting_entropy(3)).await.unwrap();
+        server.write_all(b"settings").await.unwrap();
+        assert!(near.read_u8().now_or_never().is_none());
+        server.flush().await.unwrap();
+        assert!(near.read(&mut [0; 1024]).await.unwrap() > handshake::RESPONSE_BYTES);
     }
 
     #[tokio::test]

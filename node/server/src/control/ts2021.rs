@@ -70,10 +70,11 @@ pub fn upgrade(
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let may_redial =
         is_tls || redial::plain_connection_allows_redial(&control.cluster.latest().settings().server_url, host);
+    let is_go = connection::is_from_go(request.headers());
     let upgraded = hyper::upgrade::on(&mut request);
     let opening = PendingUpgrade { upgraded, initiation, is_web_socket: web_socket.is_some() };
-    let (served, cut) = (Box::pin(serve(control.clone(), opening, source, slot, may_redial)), control.cut.clone());
-    control.tasks.spawn(cut.run_until_cancelled_owned(served));
+    let served = Box::pin(serve(control.clone(), opening, source, slot, may_redial, is_go));
+    control.tasks.spawn(control.cut.clone().run_until_cancelled_owned(served));
     if let Some(answer) = web_socket {
         return answer;
     }
@@ -125,6 +126,7 @@ async fn serve(
     source: IpAddr,
     slot: Arc<ConnectionSlot>,
     may_redial: bool,
+    is_go: bool,
 ) {
     // Boxed, so that the connection does not keep the memory of its handshake.
     let secured = tokio::time::timeout(control.limits.handshake, Box::pin(secure(&control, opening))).await;
@@ -140,7 +142,10 @@ async fn serve(
     };
     control.metrics.handshakes.with_label_values(&[result]).inc();
     match secured {
-        Ok(Ok(stream)) => serve_http2(control, stream, source, slot, ClientLink::new(may_redial)).await,
+        Ok(Ok(stream)) => {
+            let streams_max = connection::streams_max(may_redial, is_go, stream.version());
+            serve_http2(control, stream, source, slot, ClientLink::new(may_redial), streams_max).await;
+        }
         Ok(Err(error)) => tracing::debug!(%error, "Noise handshake failed"),
         Err(_) => tracing::debug!("Noise handshake timed out"),
     }
@@ -169,6 +174,7 @@ async fn serve_http2(
     source: IpAddr,
     slot: Arc<ConnectionSlot>,
     link: ClientLink,
+    streams_max: u32,
 ) {
     let leaving = CancellationToken::new();
     // Whatever ends the connection ends its streams.
@@ -194,7 +200,7 @@ async fn serve_http2(
         leaving.cancel();
     };
     let answer = |request| control.clone().answer(peer.clone(), request);
-    if let Err(error) = connection::serve(stream, &peer.link, &control.limits, answer, closing).await {
+    if let Err(error) = connection::serve(stream, &peer.link, &control.limits, streams_max, answer, closing).await {
         if error.is_broken() {
             control.metrics.connections_broken.inc();
             tracing::debug!(machine = ?peer.machine_key, %error, "Noise connection failed");

@@ -11,14 +11,14 @@ use std::{
 };
 
 use futures::task::AtomicWaker;
-use http::{Request, header};
+use http::Request;
 use state_machine::{Presence, Revision};
 use tokio::{
     sync::Notify,
     time::{Instant, Sleep, sleep_until},
 };
 
-use super::ConnectionError;
+use super::{ConnectionError, is_from_go};
 use crate::options::ServerLimits;
 
 /// A client that was heard from so shortly before a frame gets no ping with it.
@@ -187,9 +187,7 @@ impl ClientLink {
 
     /// Notes a request, which decides when the connection is retired.
     pub(super) fn requested<B>(&self, request: &Request<B>) {
-        let agent = request.headers().get(header::USER_AGENT);
-        let is_go = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Go-http-client/"));
-        self.0.is_go.store(is_go, Ordering::Relaxed);
+        self.0.is_go.store(is_from_go(request.headers()), Ordering::Relaxed);
         let (mut state, now) = (self.state(), Instant::now());
         let delay = if request.uri().path() == "/machine/register" { AFTER_REGISTRATION } else { Duration::ZERO };
         (state.heard_at, state.retire_at) = (now, self.can_move().then_some(now + delay));

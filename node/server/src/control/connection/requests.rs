@@ -31,8 +31,6 @@ use crate::{
     options::ServerLimits,
 };
 
-/// Go opens one stream, some updates and answers to pings beside it.
-const STREAMS_MAX: u32 = 64;
 /// What a client may send before it is read. It is outside the budget for bodies, so it is the least that HTTP/2 has.
 const WINDOW_BYTES: u32 = 65_535;
 
@@ -41,6 +39,7 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = 
     stream: S,
     pinger: &mut Pinger<'_>,
     limits: &ServerLimits,
+    streams_max: u32,
     answer: impl Fn(Request<RecvStream>) -> F,
     closing: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<Option<SingleStream<S>>, ConnectionError> {
@@ -49,7 +48,7 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = 
         .initial_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .max_send_buffer_size(WRITE_BYTES_MAX)
-        .max_concurrent_streams(STREAMS_MAX)
+        .max_concurrent_streams(streams_max)
         .max_header_list_size(limits.head_bytes_max as u32)
         .handshake(stream);
     let mut http = timeout(limits.handshake, handshake).await.map_err(|_| ConnectionError::Silent)??;

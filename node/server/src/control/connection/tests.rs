@@ -2,7 +2,7 @@ mod single_stream;
 
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
-use http::{Response, header};
+use http::Response;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::mpsc,
@@ -43,7 +43,7 @@ impl Pair {
         let shared = link.clone();
         let served = tokio::spawn(async move {
             let answer = |request| answer(request, shared.clone());
-            serve(at_server, &shared, &ServerLimits::default(), answer, std::future::pending()).await
+            serve(at_server, &shared, &ServerLimits::default(), STREAMS_MAX, answer, std::future::pending()).await
         });
         let (server_says, mut to_server) = tokio::io::split(from_server);
         let (mut client_says, to_client) = tokio::io::split(from_client);
@@ -159,6 +159,14 @@ async fn a_revocation_is_unconfirmed_until_the_client_answers() {
     pair.link.confirm_changes_after(state_machine::Revision(5));
     assert!(timeout(Duration::from_millis(100), pair.link.ping()).await.is_err());
     assert_eq!(lacks(&pair.link), [false, true], "although it was heard a moment ago");
+}
+
+#[test]
+fn only_a_client_that_dials_again_is_limited_to_one_stream() {
+    assert_eq!(streams_max(true, true, 130), 1);
+    for (may_redial, is_go, version) in [(false, true, 152), (true, false, 152), (true, true, 125)] {
+        assert_eq!(streams_max(may_redial, is_go, version), STREAMS_MAX, "{may_redial} {is_go} {version}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

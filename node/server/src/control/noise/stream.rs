@@ -71,6 +71,11 @@ impl<S> NoiseStream<S> {
         }
     }
 
+    /// With bytes that are sent as they are, before the first record that is written.
+    pub(super) fn beginning_with(self, leaving: BytesMut) -> NoiseStream<S> {
+        NoiseStream { leaving, ..self }
+    }
+
     /// The other side's static key, proved by the handshake.
     pub fn peer(&self) -> MachineKey {
         self.peer

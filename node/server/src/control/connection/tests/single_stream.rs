@@ -32,7 +32,7 @@ impl Server {
             }
         };
         let served = tokio::spawn(async move {
-            serve(near, &shared, &ServerLimits::default(), answer, std::future::pending()).await
+            serve(near, &shared, &ServerLimits::default(), STREAMS_MAX, answer, std::future::pending()).await
         });
         (Server { link, frames, served, uses_h2 }, far)
     }
