@@ -10,7 +10,11 @@ pub mod profile;
 pub mod stream;
 pub mod tls;
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
@@ -111,6 +115,8 @@ pub struct Connection {
     authority: String,
     /// Whether it introduces itself as Go does, and waits for answers as long.
     is_go: bool,
+    /// Requests without the head of a response, also those that were cancelled.
+    unanswered: AtomicUsize,
     /// The pumps and the driver of HTTP/2; they die with the connection.
     _tasks: JoinSet<()>,
 }
@@ -136,11 +142,31 @@ impl Connection {
         control_key: &[u8; 32],
         identity: &Identity,
     ) -> Result<Connection> {
+        Connection::establish(stream, server, control_key, identity, false).await
+    }
+
+    /// The same as `tailscaled`: the server answers its first request with GOAWAY.
+    pub async fn of_go_client(
+        stream: BoxStream,
+        server: &str,
+        control_key: &[u8; 32],
+        identity: &Identity,
+    ) -> Result<Connection> {
+        Connection::establish(stream, server, control_key, identity, true).await
+    }
+
+    async fn establish(
+        stream: BoxStream,
+        server: &str,
+        control_key: &[u8; 32],
+        identity: &Identity,
+        is_go: bool,
+    ) -> Result<Connection> {
         let (handshake, initiation) =
             noise::Handshake::initiate(&identity.machine_private, control_key, identity.version())?;
 
         let mut tasks = JoinSet::new();
-        let upgraded = upgrade(stream, server, &initiation, &mut tasks).await.context("could not upgrade")?;
+        let upgraded = upgrade(stream, server, &initiation, is_go, &mut tasks).await.context("could not upgrade")?;
         let plain = noise::connect(TokioIo::new(upgraded), handshake, &mut tasks).await?;
 
         // The defaults of Go's HTTP/2 client.
@@ -148,6 +174,8 @@ impl Connection {
             .max_frame_size(1 << 20)
             .initial_window_size(4 << 20)
             .initial_connection_window_size(1 << 30)
+            // Go assumes 100 until it has the server's limit, and repeats a refused request on another connection.
+            .initial_max_send_streams(if is_go { 1 } else { usize::MAX })
             .handshake(plain)
             .await
             .context("HTTP/2 did not start")?;
@@ -155,12 +183,7 @@ impl Connection {
             // Ends with the connection; a pending request gets the error.
             let _ = driver.await;
         });
-        Ok(Connection { requests, authority: server.to_string(), is_go: false, _tasks: tasks })
-    }
-
-    /// As a connection of `tailscaled`: the server answers its first request with GOAWAY.
-    pub fn of_go_client(self) -> Connection {
-        Connection { is_go: true, ..self }
+        Ok(Connection { requests, authority: server.to_string(), is_go, unanswered: 0.into(), _tasks: tasks })
     }
 
     /// For requests that no client would send.
@@ -176,6 +199,12 @@ impl Connection {
     /// False after GOAWAY, and once it is known to be closed. That the other end is gone may not be known.
     pub fn takes_requests(&self) -> bool {
         !matches!(self.requests.clone().ready().now_or_never(), Some(Err(_)))
+    }
+
+    /// Whether the server's limit of streams allows another request beside those of so many callers. Go also counts a
+    /// cancelled request until the server has shown that it is alive.
+    pub fn has_free_stream(&self, callers: usize) -> bool {
+        callers.max(self.unanswered.load(Ordering::Relaxed)) < self.requests.current_max_send_streams()
     }
 
     fn timeout(&self) -> Duration {
@@ -345,7 +374,10 @@ impl Connection {
         let mut requests = self.requests.clone().ready().await?;
         let (response, mut send) = requests.send_request(head, false)?;
         send.send_data(body, true)?;
-        Ok(response.await?)
+        self.unanswered.fetch_add(1, Ordering::Relaxed);
+        let response = response.await?;
+        self.unanswered.fetch_sub(1, Ordering::Relaxed);
+        Ok(response)
     }
 }
 
@@ -377,6 +409,7 @@ async fn upgrade(
     stream: BoxStream,
     server: &str,
     initiation: &[u8],
+    is_go: bool,
     tasks: &mut JoinSet<()>,
 ) -> Result<hyper::upgrade::Upgraded> {
     use base64::Engine;
@@ -384,13 +417,16 @@ async fn upgrade(
     tasks.spawn(async move {
         let _ = driver.with_upgrades().await;
     });
-    let request = Request::post("/ts2021")
+    let mut request = Request::post("/ts2021")
         .header("Host", server)
         .header("Upgrade", "tailscale-control-protocol")
         .header("Connection", "upgrade")
         .header("X-Tailscale-Handshake", base64::engine::general_purpose::STANDARD.encode(initiation))
         .header("Content-Length", "0")
         .body(Empty::<Bytes>::new())?;
+    if is_go {
+        request.headers_mut().insert(http::header::USER_AGENT, http::HeaderValue::from_static("Go-http-client/1.1"));
+    }
     let response = requests.send_request(request).await?;
     ensure!(response.status() == StatusCode::SWITCHING_PROTOCOLS, "/ts2021 answered {}", response.status());
     Ok(hyper::upgrade::on(response).await?)

@@ -20,6 +20,8 @@ pub enum FaultTarget {
     Follower,
     /// The member that holds the most map streams of Go devices.
     BusiestWithGoDevices,
+    /// The fault waits until a Go device has finished another handshake with the member that holds its stream.
+    DialledAgain,
 }
 
 /// One thing that goes wrong.

@@ -34,6 +34,8 @@ pub struct SimulationContext {
     pub history: RefCell<History>,
     pub objects: RefCell<SharedObjects>,
     pub devices: RefCell<BTreeMap<u64, device::DeviceState>>,
+    /// In this step, a Go device has finished another handshake with the machine that holds its stream.
+    pub dialled_again: Cell<Option<u64>>,
     /// Set after the fault phase: operators make no more changes.
     pub quiet: Cell<bool>,
     /// The last policy was answered.

@@ -1,7 +1,7 @@
 //! The connection pool and the reconnect loop of `tailscaled` (`control/ts2021/client.go`, `controlclient/auto.go`).
 //!
-//! It keeps one connection, and uses it for every request until it has received GOAWAY or is known to be closed. A
-//! request that times out does not close it: after its watchdog the client polls again on the same dead connection.
+//! It keeps one connection, and uses it for every request until it has received GOAWAY, is known to be closed or has no
+//! free stream. A request that times out does not close it, so the client may poll again on the same dead connection.
 
 use std::{
     sync::{
@@ -91,7 +91,10 @@ impl GoClient {
     /// The connection for the next request. A stream on it lives as long as the caller keeps it.
     pub async fn connection(&self) -> Result<Arc<Connection>> {
         let mut pool = self.pool.lock().await;
-        if let Some(connection) = pool.connection.as_ref().filter(|connection| connection.takes_requests()) {
+        if let Some(connection) = &pool.connection
+            && connection.takes_requests()
+            && connection.has_free_stream(Arc::strong_count(connection) - 1)
+        {
             return Ok(connection.clone());
         }
         let addresses = pool.dial_plan.clone().unwrap_or_else(|| pool.name.cached(&self.world.entropy));
@@ -105,9 +108,9 @@ impl GoClient {
         };
         let deadline = Instant::now() + DIAL_AND_HANDSHAKE;
         let (server, stream) = self.dial(&addresses, deadline).await?;
-        let connection = timeout_at(deadline, Connection::over(stream, &server, &server_key, &self.identity)).await;
-        let connection = connection.context("the Noise handshake timed out")??;
-        Ok(pool.connection.insert(Arc::new(connection.of_go_client())).clone())
+        let connection = Connection::of_go_client(stream, &server, &server_key, &self.identity);
+        let connection = timeout_at(deadline, connection).await.context("the Noise handshake timed out")??;
+        Ok(pool.connection.insert(Arc::new(connection)).clone())
     }
 
     async fn dial(&self, addresses: &[String], deadline: Instant) -> Result<(String, BoxStream)> {

@@ -40,7 +40,12 @@ impl Simulation<'_> {
             FaultTarget::Member(member) => member,
             FaultTarget::Follower => leader.unwrap_or(1) % self.plan.founders() + 1,
             FaultTarget::BusiestWithGoDevices => self.busiest_with_go_devices(),
+            FaultTarget::DialledAgain => self.shared.dialled_again.get().expect("the fault has waited for it"),
         }
+    }
+
+    pub fn waits_for_target(&self, strike: &ScheduledFault) -> bool {
+        strike.whom == FaultTarget::DialledAgain && self.shared.dialled_again.get().is_none()
     }
 
     pub fn inject(&mut self, strike: &ScheduledFault) {

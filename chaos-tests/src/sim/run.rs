@@ -271,7 +271,7 @@ impl Simulation<'_> {
             self.step()?;
             self.repair_due(false);
             let now = self.net.elapsed() - begin;
-            while let Some(strike) = strikes.pop_front_if(|strike| strike.at <= now) {
+            while let Some(strike) = strikes.pop_front_if(|strike| strike.at <= now && !self.waits_for_target(strike)) {
                 self.inject(&strike);
             }
             self.change_membership(now);
@@ -284,6 +284,9 @@ impl Simulation<'_> {
             if let Some(next) = strikes.front().filter(|_| self.net.elapsed() >= end && self.needs_more_faults()) {
                 end = begin + next.at;
             }
+        }
+        if let Some(strike) = strikes.front().filter(|strike| self.waits_for_target(strike)) {
+            return Err(format!("a fault has found no target: {strike:?}"));
         }
         availability.check(self)
     }
@@ -446,6 +449,7 @@ impl Simulation<'_> {
     pub fn step(&mut self) -> Result<(), String> {
         trace::set_now(self.net.elapsed());
         monotonic_clock::set_thread_time(Some(self.net.elapsed()));
+        self.shared.dialled_again.set(None);
         let stepped = self.net.step();
         if let Some(death) = self.shared.deaths.borrow().first() {
             return Err(death.clone());

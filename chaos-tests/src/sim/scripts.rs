@@ -23,7 +23,7 @@ use super::{
 };
 use crate::nemesis::{
     Fault::{self, *},
-    FaultTarget::{self, BusiestWithGoDevices, Follower, Member},
+    FaultTarget::{self, BusiestWithGoDevices, DialledAgain, Follower, Member},
     ScheduledFault,
 };
 
@@ -80,6 +80,9 @@ pub fn all() -> Vec<Script> {
             .maintain(10_000, RotateCa),
         Script::across_clouds("host-vanishes", 3, 70, 6_000)
             .once(5_000, BusiestWithGoDevices, power_loss(140_000)),
+        // The member never receives the request, and so sends no GOAWAY.
+        Script::across_clouds("host-vanishes-after-handshake", 3, 70, 10_000)
+            .once(3_000, DialledAgain, power_loss(140_000)),
         Script { relay_traffic: true, ..Script::across_clouds("relay-host-vanishes", 5, 70, 42_000) }
             .once(1_000, Member(2), Drain { draining: true })
             .once(8_000, Member(3), power_loss(32_000))

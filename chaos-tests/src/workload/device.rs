@@ -19,7 +19,7 @@ use world::World;
 
 use super::{SimulationContext, owner_of, routes_of, services};
 use crate::{
-    client::{Connection, Identity, RegisterOutcome, dial, fetch_key_over, go::GoClient},
+    client::{Connection, Identity, RegisterOutcome, dial, fetch_key_over, go::GoClient, profile},
     sim::trace,
 };
 
@@ -135,7 +135,9 @@ impl SimulatedClient {
     }
 
     async fn as_go(&self) -> Result<()> {
-        let pool = GoClient::new(self.world.clone(), self.identity.clone(), dial::DnsName::new(self.records.clone()));
+        // The pool is that of today's client, and the server learns this from the version in the handshake.
+        let identity = Identity { capability_version: profile::CAPABILITY_VERSION, ..self.identity.clone() };
+        let pool = GoClient::new(self.world.clone(), identity, dial::DnsName::new(self.records.clone()));
         let poll = || async {
             self.over(self.session(&Transport::Pool(&pool)).await);
             Ok(())
@@ -196,6 +198,10 @@ impl SimulatedClient {
             Transport::Pool(pool) => pool.connection().await?,
             Transport::One(connection) => return Ok((connection.clone(), ask(connection).await?)),
         };
+        let streams_from = self.shared.devices.borrow()[&self.number].connected;
+        if streams_from == machine(connection.server()) {
+            self.shared.dialled_again.set(streams_from);
+        }
         let before = self.restarts_of(connection.server());
         let answer = self.unless_reset(connection.server(), ask(&connection)).await;
         if self.restarts_of(connection.server()) != before {

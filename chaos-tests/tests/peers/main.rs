@@ -3,6 +3,7 @@
 
 mod app_connectors;
 mod daemon;
+mod dead_connection;
 mod federation;
 mod lab;
 mod lock_chains;
