@@ -40,7 +40,7 @@ pub const ALL: &[Mutant] = &[
     mutant("goodbye-lost", "no-faults", "presence settles", "the end of a stream is not reported"),
     mutant("sessions-not-reconciled", "late-session", "presence settles", "a session stays in the state although its member has no such stream"),
     mutant("delta-dropped", "clients-member-lags", "deltas are gap-free", "a session skips the delta after a jump of its member"),
-    mutant("connections-reused", "host-vanishes", "revocations arrive", "connections of clients get no GOAWAY, so they poll again on a dead one"),
+    mutant("connections-reused", "host-of-idle-clients-vanishes", "revocations arrive", "connections of clients get no GOAWAY, so they poll again on a dead one"),
     mutant("second-stream-allowed", "host-vanishes-after-handshake", "revocations arrive", "a client may poll on a connection whose first request is unanswered"),
     mutant("isolated-keeps-clients", "member-isolated", "revocations arrive", "a member without a quorum keeps its clients"),
     mutant("authority-settles-early", "ca-rotation-with-member-down", "the cluster heals", "the old CA is removed before every member uses the new one"),

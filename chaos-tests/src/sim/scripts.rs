@@ -80,6 +80,9 @@ pub fn all() -> Vec<Script> {
             .maintain(10_000, RotateCa),
         Script::across_clouds("host-vanishes", 3, 70, 6_000)
             .once(5_000, BusiestWithGoDevices, power_loss(140_000)),
+        // No update occupies the one stream of a dead connection, so only GOAWAY keeps the next poll away from it.
+        Script { class: SeedClass::Patient, ..Script::across_clouds("host-of-idle-clients-vanishes", 3, 70, 135_000) }
+            .once(5_000, BusiestWithGoDevices, power_loss(140_000)),
         // The member never receives the request, and so sends no GOAWAY.
         Script::across_clouds("host-vanishes-after-handshake", 3, 70, 10_000)
             .once(3_000, DialledAgain, power_loss(140_000)),
