@@ -41,8 +41,11 @@ async fn receives_maps_after(programs: &TailscalePrograms, commands: &[&str]) {
     let member = cluster.members[0].address().to_string();
     let proxy = Proxy::start(member.clone()).await;
     let daemon = Daemon::log_in(programs, "laptop", &format!("http://{}", proxy.address), &cluster.auth_key, &[]).await;
+    // The requests of the login must be over, so that the next connection is that of an update.
+    daemon.until_it_works(&["set", "--hostname=renamed"]).await;
+    daemon.until_it_prints(&["status", "--json"], |printed| printed.contains("\"DNSName\": \"renamed.")).await;
 
-    proxy.phase.send_replace(Phase::Failing);
+    proxy.phase.send_replace(Phase::Armed);
     let mut updates = 0;
     until("an update is lost", async || {
         if *proxy.phase.borrow() == Phase::Failed {
@@ -64,9 +67,11 @@ async fn receives_maps_after(programs: &TailscalePrograms, commands: &[&str]) {
 #[derive(Clone, Copy, PartialEq)]
 enum Phase {
     Working,
-    /// New connections die after their handshake.
+    /// The next connection dies after its handshake.
+    Armed,
+    /// That connection is open.
     Failing,
-    /// A request was lost, and the map stream has ended. New connections work again.
+    /// Its request was lost, and all other connections were closed. New ones work.
     Failed,
 }
 
@@ -94,10 +99,17 @@ impl Proxy {
 }
 
 async fn forward(mut client: BoxStream, mut member: BoxStream, phase: watch::Sender<Phase>) -> std::io::Result<()> {
-    let (began_in, mut changes) = (*phase.borrow(), phase.subscribe());
-    if began_in != Phase::Failing {
+    let mut began_in = Phase::Working;
+    phase.send_modify(|phase| {
+        began_in = *phase;
+        if began_in == Phase::Armed {
+            *phase = Phase::Failing;
+        }
+    });
+    if began_in != Phase::Armed {
+        let mut changes = phase.subscribe();
         tokio::select! { biased;
-            _ = changes.wait_for(|phase| *phase == Phase::Failed), if began_in == Phase::Working => {}
+            _ = changes.wait_for(|phase| *phase == Phase::Failed), if began_in != Phase::Failed => {}
             _ = copy_bidirectional(&mut client, &mut member) => {}
         }
         return Ok(());

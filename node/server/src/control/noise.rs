@@ -137,7 +137,6 @@ async fn read_some<S: AsyncRead + Unpin>(stream: &mut S, into: &mut Vec<u8>) -> 
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
