@@ -125,7 +125,7 @@ site:
 # The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. They install the released
 # program, or DEB=FILE. The scenario `upgrade` begins with the package of OLD_RELEASE, or with OLD_DEB=FILE.
 NETWORK ?= --jobs 2 --report network.md all
-OLD_RELEASE ?= b5113fe
+OLD_RELEASE ?= bc28ab5
 OLD_DEB ?= $(if $(filter all upgrade upgrade-under-load mixed-versions finalize join-older,$(NETWORK)),$$(deploy/package/old-release.sh $(OLD_RELEASE)))
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
 	promtool=prometheus faketime=faketime \

@@ -13,6 +13,7 @@ pub(crate) mod live;
 mod members;
 mod overview;
 mod raft_backend;
+pub(crate) mod raise;
 mod relay_hosts;
 mod relays;
 pub mod tokens;

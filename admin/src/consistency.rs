@@ -10,8 +10,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use limits::throttle::Activity;
 use state_machine::{
-    ApiRequest, Command, CommandResult, Creator, Feature, LogEntry, Outcome, Proposer, Refusal, RequestId, State,
-    Version,
+    ApiRequest, Command, CommandResult, LogEntry, Outcome, Proposer, Refusal, RequestId, State, Version,
     access::{self, Ground},
 };
 
@@ -121,12 +120,11 @@ impl Api {
         &self,
         caller: &Caller,
         id: RequestId,
-        mut command: Command,
+        command: Command,
         based_on: Option<Version>,
     ) -> Result<CommandResult, ApiError> {
-        let mut proposer = self.proposer(caller);
         // Apply does not check the credential of a repetition, and the reply may contain a secret.
-        let state = match proposer.api.is_none() || caller.request.is_some() {
+        let state = match caller.request.is_some() {
             true => self.confirm_for(caller).await?.0,
             false => self.backend.latest(),
         };
@@ -139,17 +137,10 @@ impl Api {
         let rights = caller.rights_in(&state, now)?;
         let ground = access::authorize(&state, &rights, now, &command)?;
         let throttled = caller.source().filter(|_| !rights.is_admin());
-        match &mut proposer.api {
-            Some(request) => (request.idempotent, request.based_on) = (caller.request.is_some(), based_on),
-            None => {
-                let is_current = based_on.map_or(Ok(()), |seen| state.check_version(&command, seen));
-                let creator = Creator { name: caller.name().to_owned(), user: rights.person };
-                command = match is_current.and_then(|()| state.as_replacement(command)) {
-                    Ok(command) => access::prepare(&state, creator, ground, now, command),
-                    Err(refusal) => return Ok(Err(refusal)),
-                };
-            }
-        }
+        let request =
+            ApiRequest { credential: caller.credential.clone(), idempotent: caller.request.is_some(), based_on };
+        let is_routine = state.is_routine_change(&request, &command);
+        let proposer = Proposer { by: caller.by.clone(), api: Some(Box::new(request)) };
         if let Some(source) = throttled {
             // The refusal of a request that may be repeated is stored, so that a late copy of it cannot succeed.
             if caller.may_skip_log()
@@ -159,9 +150,7 @@ impl Api {
             }
             let activity = match ground {
                 Ground::SelfService => Activity::SelfService,
-                _ if proposer.api.as_ref().is_some_and(|it| state.is_routine_change(it, &command)) => {
-                    Activity::RoutineChange
-                }
+                _ if is_routine => Activity::RoutineChange,
                 Ground::Administrator => Activity::LimitedChange,
             };
             let passed = self.options.limits.throttle.pass_command(activity, source, &command).await;
@@ -188,7 +177,7 @@ impl Api {
 
     /// The caller as an entry of the log names it.
     pub(crate) fn proposer(&self, caller: &Caller) -> Proposer {
-        let request = || Box::new(ApiRequest { credential: caller.credential.clone(), ..ApiRequest::default() });
-        Proposer { by: caller.by.clone(), api: self.backend.latest().has(Feature::CallersInLog).then(request) }
+        let request = Box::new(ApiRequest { credential: caller.credential.clone(), ..ApiRequest::default() });
+        Proposer { by: caller.by.clone(), api: Some(request) }
     }
 }

@@ -12,7 +12,6 @@ use crate::{
     backend::{Backend, Random},
     caller::Caller,
     options::RouterOptions,
-    token_keys::TokenKeys,
 };
 
 /// How long a status waits for proof of a quorum.
@@ -64,15 +63,8 @@ impl Api {
         u64::from_le_bytes(bytes)
     }
 
-    fn token_keys(&self) -> TokenKeys {
-        TokenKeys { rotating: self.backend.token_key(), fixed: self.options.token_key }
-    }
-
+    /// What signs sessions and access tokens.
     pub(crate) fn signing_key(&self) -> [u8; 32] {
-        self.token_keys().signing(&self.backend.latest())
-    }
-
-    pub(crate) fn accepted_keys(&self) -> impl Iterator<Item = [u8; 32]> + use<> {
-        self.token_keys().accepted(&self.backend.latest(), self.now())
+        self.backend.token_key()
     }
 }

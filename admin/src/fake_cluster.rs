@@ -178,7 +178,7 @@ impl FakeCluster {
             random: Arc::new(move |bytes| for_rng.roll(bytes)),
             now: Arc::new(move || Timestamp(for_clock.now.load(Ordering::Relaxed))),
             noise_key: format!("mkey:{}", "07".repeat(32)),
-            token_key: [9; 32],
+            request_id_key: [9; 32],
             leaving: tokio_util::sync::CancellationToken::new(),
             trusted,
             policy_file: false,

@@ -42,7 +42,7 @@ async fn key_of(api: &Api, request: &mut Request, caller: &Caller) -> Result<Opt
     *request.body_mut() = body.into();
     let target = request.uri().path_and_query().map_or("", |target| target.as_str());
     // With a secret, so that nobody can search for a key whose ids collide with another caller's.
-    let mut hash = Sha256::new().chain_update(api.options.token_key);
+    let mut hash = Sha256::new().chain_update(api.options.request_id_key);
     // Members may see the same caller under different addresses.
     for part in [caller.name().as_bytes(), request.method().as_str().as_bytes(), target.as_bytes(), key] {
         hash.update((part.len() as u64).to_be_bytes());

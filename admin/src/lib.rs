@@ -18,7 +18,6 @@
 //! | [`permission`] | what a route needs |
 //! | [`idempotency_key`] | the ids of a request that may come twice |
 //! | [`caller`] | who makes a request |
-//! | [`token_keys`] | what signs sessions and access tokens |
 //! | [`console_files`] | the built pages of the console |
 //! | [`options`] | what the server passes in |
 //! | [`context`] | what every handler holds |
@@ -104,18 +103,17 @@ pub mod settings;
 mod signature;
 pub mod stale;
 mod status;
-mod token_keys;
 mod transfer;
 mod users;
 mod v2;
 
 pub use auth::session;
 pub use backend::Random;
+pub use cluster::raise::router_until_raised;
 pub use console_files::ConsoleFiles;
 pub use metering::metered;
 pub use options::{AskClient, IssuerClient, RouterOptions, SendTestEvent};
 pub use policies::questions::{check_policy_file, nodes_losing_access};
-pub use token_keys::TokenKeys;
 
 use std::sync::Arc;
 

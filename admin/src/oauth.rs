@@ -335,7 +335,7 @@ async fn read(api: &Api, text: &str, from: Option<IpAddr>) -> Option<(ApiKey, Cl
     let claims: Claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()?;
     let key = auth::key_by_prefix(api, &claims.k, from).await?;
     let mac = URL_SAFE_NO_PAD.decode(mac).ok()?;
-    api.accepted_keys().find(|token_key| hmac::verify(&hmac_key(token_key), &signed(encoded, &key), &mac).is_ok())?;
+    hmac::verify(&hmac_key(&api.signing_key()), &signed(encoded, &key), &mac).ok()?;
     let now = api.now();
     let over = Timestamp(claims.e) <= now || key.expiration.is_some_and(|expiration| expiration <= now);
     (!over).then_some((key, claims))

@@ -36,8 +36,8 @@ pub struct RouterOptions {
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
     /// `mkey:…`: the key clients know the cluster by.
     pub noise_key: String,
-    /// `TokenKeys::fixed`.
-    pub token_key: [u8; 32],
+    /// A secret that all members have and that never changes. The ids of repeated requests are derived from it.
+    pub request_id_key: [u8; 32],
     /// Cancelled when the member stops: event streams end, so that clients continue at another member.
     pub leaving: CancellationToken,
     /// No API key is required: only for the unix socket.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use health::policies::{apps_around_server, inactive_connectors, loss_warning};
+use health::policies::{apps_around_server, loss_warning};
 use policy::{ParsedPolicy, Policy, PolicyWarning, TailnetSettings, UnmatchedKind, UnmatchedName, is_exit_route};
 use state_machine::{Settings, State};
 
@@ -21,7 +21,6 @@ pub(crate) fn policy_warnings(parsed: &ParsedPolicy, state: &State) -> Vec<Strin
         .chain(&exit_node_warnings(&parsed.policy, state))
         .map(ToString::to_string)
         .chain(shown(&absent))
-        .chain(inactive_connectors(&parsed.policy, state).map(|it| it.to_string()))
         .chain(apps_around_server(state, &parsed.policy).iter().map(ToString::to_string))
         .chain(apps_over_split_dns(&parsed.policy, state))
         .chain(loss_warning(state, &parsed.policy).map(|it| it.to_string()))

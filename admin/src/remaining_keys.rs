@@ -1,4 +1,4 @@
-//! The keys and nodes that stay when a person or a key loses its access. Origins are read from [`State::with_origins`].
+//! The keys and nodes that stay when a person or a key loses its access.
 
 use api::types::ProgramKey;
 use state_machine::{Node, Origin, State, UserId, counted};

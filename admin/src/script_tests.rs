@@ -13,7 +13,7 @@ use std::{
 use api::files;
 use axum::body::Body;
 use clap::Parser;
-use cli::{Cli, CommandContext, Output, call_member, duration, old_syntax::accept_old_syntax};
+use cli::{Cli, CommandContext, Output, call_member, cobra_syntax::accept_cobra_syntax, duration};
 use http_body_util::BodyExt;
 use serde_json::Value;
 use state_machine::{
@@ -82,7 +82,7 @@ async fn play(script: &str) -> String {
 async fn execute(cluster: &Arc<FakeCluster>, words: &str) -> String {
     let words =
         ["hsraft".to_owned()].into_iter().chain(words.split(' ').map(|word| word.replace("''", "").replace('~', " ")));
-    let words = accept_old_syntax(words.map(std::ffi::OsString::from).collect());
+    let words = accept_cobra_syntax(words.map(std::ffi::OsString::from).collect());
     let cli = match Cli::try_parse_from(words) {
         Ok(cli) => cli,
         Err(error) => {
@@ -235,15 +235,15 @@ async fn every_refusal_has_a_code_of_its_own() {
         ("nodes delete -i 99 --force", Some(&codes::NOT_FOUND)),
         ("policy set -f /nowhere/policy.hujson", Some(&codes::FILE_MISSING)),
         ("policy diff", Some(&codes::POLICY_NONE)),
-        ("ssh approve a/b/..", Some(&codes::NOT_A_CHECK_ID)),
-        ("token create --from-cidr nonsense", Some(&codes::INVALID)),
-        ("token create --uses 2 --name hs2", Some(&codes::INVALID)),
-        ("token revoke nothing", Some(&codes::NOT_FOUND)),
+        ("auth ssh approve a/b/..", Some(&codes::NOT_A_CHECK_ID)),
+        ("member token create --from-cidr nonsense", Some(&codes::INVALID)),
+        ("member token create --uses 2 --name hs2", Some(&codes::INVALID)),
+        ("member token revoke nothing", Some(&codes::NOT_FOUND)),
         ("member remove hs9 --force", Some(&codes::NOT_FOUND)),
         ("member remove hs1 --force", Some(&codes::INVALID)),
-        ("transfer-leader --to hs9", Some(&codes::NOT_FOUND)),
-        ("drain hs9", Some(&codes::NOT_FOUND)),
-        ("upgrade check 99.0.0", Some(&codes::UPGRADE_OTHER_PROGRAM)),
+        ("member transfer-leader --to hs9", Some(&codes::NOT_FOUND)),
+        ("member drain hs9", Some(&codes::NOT_FOUND)),
+        ("cluster upgrade check 99.0.0", Some(&codes::UPGRADE_OTHER_PROGRAM)),
     ];
     for (words, code) in walk {
         let output = execute(&cluster, words).await;

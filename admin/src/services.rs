@@ -16,7 +16,7 @@ pub(crate) use hosts::with_changed_hosts;
 
 use std::sync::Arc;
 
-use state_machine::{Feature, Refusal, Service, State, access::Scope::Services};
+use state_machine::{Service, State, access::Scope::Services};
 
 use crate::{
     permission::{read, write},
@@ -45,19 +45,12 @@ pub(crate) const ROUTES: &[Route] = routes! {
 /// Every name that is not defined gets 404, even an invalid one: any other status stops the Kubernetes operator.
 fn find<'a>(state: &'a State, name: &str) -> Result<&'a Arc<Service>, ApiError> {
     state.service(name).ok_or_else(|| {
-        let next = match unavailable(state) {
-            Some(refusal) => refusal.to_string(),
-            None if !name.starts_with(Service::PREFIX) => "the name of a service starts with svc:".to_owned(),
-            None => "see: hsraft services list".to_owned(),
+        let next = match name.starts_with(Service::PREFIX) {
+            true => "see: hsraft services list",
+            false => "the name of a service starts with svc:",
         };
         ApiError::not_found(format!("service not found: {name:?}; {next}"))
     })
-}
-
-/// Why the cluster cannot have services yet.
-fn unavailable(state: &State) -> Option<Refusal> {
-    let refusal = Refusal::LevelTooLow { needs: Feature::Services.level(), at: state.feature_level() };
-    (!state.has(Feature::Services)).then_some(refusal)
 }
 
 fn addresses(service: &Service) -> Vec<String> {

@@ -23,7 +23,7 @@ def init(machine: Machine) -> str:
 
 
 def new_join_line(member: Machine) -> str:
-    return printed_line(member.run_in_terminal("hsraft token create"), "hsraft join")
+    return printed_line(member.run_in_terminal("hsraft member token create"), "hsraft join")
 
 
 def form(lab: Lab, size: int, package: Path | None = None) -> list[Machine]:
@@ -79,7 +79,7 @@ def wait_until_connected(members: Sequence[Machine]) -> Machine:
 
 def make_leader(members: Sequence[Machine], member: Machine) -> None:
     if wait_until_healthy(members) is not member:
-        member.run(f"hsraft transfer-leader --to {member.name}")
+        member.run(f"hsraft member transfer-leader --to {member.name}")
         if (leader := wait_until_healthy(members)) is not member:
             raise ScenarioError(f"{leader.name} leads after the transfer to {member.name}")
 

@@ -114,7 +114,7 @@ class Machine:
         return self.get("/cluster/status")
 
     def count_audit_entries(self) -> int:
-        return int(self.run("set -o pipefail; hsraft audit export 2>/dev/null | wc -l"))
+        return int(self.run("set -o pipefail; hsraft cluster audit export 2>/dev/null | wc -l"))
 
     def metric(self, name: str) -> float:
         """The sum over its labels; 0 when it is not exported."""

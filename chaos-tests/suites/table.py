@@ -151,7 +151,7 @@ SUITES = [
     Suite("lab-drills", "night", 5, PROGRAM, HSRAFT, command="""
           "$HSRAFT_BIN" lab up --dir "$TMPDIR/lab" --base-port 18080 >/dev/null
           trap '"$HSRAFT_BIN" lab down --dir "$TMPDIR/lab"' EXIT
-          "$HSRAFT_BIN" drill run "$PART" --lab "$TMPDIR/lab" --yes""",
+          "$HSRAFT_BIN" cluster drill run "$PART" --lab "$TMPDIR/lab" --yes""",
           parts=named("node-replace quorum-loss-recovery full-disaster")),
     Suite("fuzz", "night", 55, [*CORE, "admin/api/src", "chaos-tests/fuzz"], [ROCKSDB], seeds=1,
           command='chaos-tests/fuzz/run.sh 300 "$PART"',

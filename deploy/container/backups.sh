@@ -21,7 +21,7 @@ check_restore_variables() {
 # unreadable, backup_error says why.
 list_backups() {
     newest=''
-    if listing=$(hsraft --config "$config" snapshot list --output json-line 2>&1); then
+    if listing=$(hsraft --config "$config" backup list --output json-line 2>&1); then
         newest=$(printf '%s\n' "$listing" | tr '{' '\n' | awk '
             match($0, /"taken_ms":[0-9]+/) { taken = substr($0, RSTART + 11, RLENGTH - 11) + 0 }
             match($0, /"repository":"[^"]*/) && taken >= latest { latest = taken; name = substr($0, RSTART, RLENGTH) }
@@ -73,7 +73,7 @@ may_restore() {
 
 restore_cluster() {
     say "restoring the cluster from ${HSRAFT_RESTORE_FROM:-the backup location}"
-    hsraft --config "$config" snapshot restore ${HSRAFT_RESTORE_FROM:+"$HSRAFT_RESTORE_FROM"} ${HSRAFT_RESTORE_AT:+--at "$HSRAFT_RESTORE_AT"} \
+    hsraft --config "$config" backup restore ${HSRAFT_RESTORE_FROM:+"$HSRAFT_RESTORE_FROM"} ${HSRAFT_RESTORE_AT:+--at "$HSRAFT_RESTORE_AT"} \
         --data-dir "$data" --name "$me" --recovery-key-file "$recovery_key" >&2 ||
         die $? "the restore failed, and no cluster was created; see the errors above"
 }

@@ -34,7 +34,7 @@ prepare_stop() { # SPAN
     # hsraft outlives this command, to keep the member's turn until the container ends. So it gets a pipe of its own: an engine
     # waits for every process that holds the output of the command.
     {
-        { hsraft --config "$config" restart --prepare-stop --data-dir "$data" --wait-for "$1" 2>&3 || echo "failed $?"; } |
+        { hsraft --config "$config" member restart --prepare-stop --data-dir "$data" --wait-for "$1" 2>&3 || echo "failed $?"; } |
             { read -r line && echo "result $line"; } >&3 &
     } 3>&1 </dev/null 2>/dev/null | {
         while read -r line; do

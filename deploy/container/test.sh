@@ -148,7 +148,7 @@ start hs1
 for ((i = 0; i < 1200; i++)); do ! grep -qs 'unreachable: hs2 hs3' "$work/hs1.log" || break; sleep 0.1; done
 sleep 1.5
 [ -z "$(ls "$work/clusters")" ] || fail "hs1 created a cluster while the others were unreachable"
-"${here[@]}" HSRAFT_CLUSTER_DATA_DIR="$work/hs1" ./member found-now 2>/dev/null
+"${here[@]}" HSRAFT_CLUSTER_DATA_DIR="$work/hs1" ./member create-cluster --ignore-unreachable 2>/dev/null
 for ((i = 0; i < 1200; i++)); do [ ! -s "$work/hs1/identity" ] || break; sleep 0.1; done
 [ -s "$work/hs1/identity" ] || fail "hs1 created no cluster though somebody said so"
 stop hs1

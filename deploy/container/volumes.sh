@@ -106,14 +106,14 @@ exits() { # CODE TEXT COMMAND…
     said=$("${@:3}" 2>&1) || code=$?
     [[ $code = "$1" && $said = *"$2"* ]] || fail "${*:3}: exit $code, $said"
 }
-cluster_of() { bin/hsraft data status --data-dir "$1" --output json-line | sed -n 's/.*"cluster_id":"\([^"]*\)".*/\1/p'; }
-has_no_cluster() { prints '"state":"empty"' bin/hsraft data status --data-dir "$1" --output json-line || fail "$1 is not empty"; }
+cluster_of() { bin/hsraft member data status --data-dir "$1" --output json-line | sed -n 's/.*"cluster_id":"\([^"]*\)".*/\1/p'; }
+has_no_cluster() { prints '"state":"empty"' bin/hsraft member data status --data-dir "$1" --output json-line || fail "$1 is not empty"; }
 is_whole() {
     local name
     for name in hs1 hs2 hs3; do prints '"can_lose":1' hsraft "$name" status --output json-line || return 1; done
-    ! prints '"draining":true' hsraft hs1 members --output json-line
+    ! prints '"draining":true' hsraft hs1 member list --output json-line
 }
-is_backed_up() { prints "$(cluster_of hs1)" bin/hsraft snapshot list "$work/backup" --output json-line; }
+is_backed_up() { prints "$(cluster_of hs1)" bin/hsraft backup list "$work/backup" --output json-line; }
 # The entry point ends with this code and text, and leaves the files of the volume as they were.
 refuses() { # CODE TEXT NAME [VARIABLE=VALUE …]
     local before
@@ -130,7 +130,7 @@ for name in hs1 hs2 hs3; do
 done
 eventually is_whole
 hsraft hs1 users create alice >/dev/null
-hsraft hs1 recovery-key create --force 2>/dev/null | grep -o 'hsrk1-[A-Za-z0-9-]*' | head -n 1 >saved-key
+hsraft hs1 key recovery create --force 2>/dev/null | grep -o 'hsrk1-[A-Za-z0-9-]*' | head -n 1 >saved-key
 first=$(cluster_of hs1)
 passed "three empty volumes become one cluster"
 
@@ -160,8 +160,8 @@ ended hs1
 start hs1
 eventually logs hs1 "hs1 is paused"
 exits 0 "not running" in_pod hs1 member stop
-last=$(hsraft hs1 recover plan --survivor "$work/hs1" | sed -n 's/.*--expect-last-log \([0-9]*\).*/\1/p')
-exits 0 "" hsraft hs1 recover --force-new-cluster --data-dir "$work/hs1" --expect-last-log "$last" --acknowledge-data-loss
+last=$(hsraft hs1 cluster recover plan --survivor "$work/hs1" | sed -n 's/.*--expect-last-log \([0-9]*\).*/\1/p')
+exits 0 "" hsraft hs1 cluster recover --force-new-cluster --data-dir "$work/hs1" --expect-last-log "$last" --acknowledge-data-loss
 in_pod hs1 member resume
 start hs2
 start hs3
@@ -190,7 +190,7 @@ restored=$(cluster_of hs1)
 rm key
 lose hs1
 start hs1 HSRAFT_RESTORE=true
-eventually prints "\"cluster_id\":\"$restored\"" bin/hsraft data status --data-dir hs1 --output json-line
+eventually prints "\"cluster_id\":\"$restored\"" bin/hsraft member data status --data-dir hs1 --output json-line
 stop hs1 hs2 hs3
 passed "lost volumes are restored instead of replaced by a new cluster, and only once"
 

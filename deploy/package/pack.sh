@@ -45,7 +45,7 @@ install -D -m 0644 -t "$tree/usr/lib/systemd/system" deploy/systemd/hsraft.servi
 install -D -m 0644 "$here/sysusers.conf" "$tree/usr/lib/sysusers.d/hsraft.conf"
 install -D -m 0644 "$here/tmpfiles.conf" "$tree/usr/lib/tmpfiles.d/hsraft.conf"
 mkdir -p "$tree/usr/share/man/man1"
-"${run[@]}" manual "$tree/usr/share/man/man1" >/dev/null
+"${run[@]}" generate manual "$tree/usr/share/man/man1" >/dev/null
 gzip -9n "$tree"/usr/share/man/man1/*.1
 for shell in bash:bash-completion/completions/hsraft zsh:zsh/site-functions/_hsraft fish:fish/vendor_completions.d/hsraft.fish; do
     file=$tree/usr/share/${shell#*:}

@@ -4,6 +4,7 @@ mod location;
 mod lock;
 mod plan;
 mod predecessors;
+mod raise;
 mod recover;
 mod restore;
 mod revocations;
@@ -78,7 +79,7 @@ pub async fn snapshot(
 ) -> Result<i32, Problem> {
     let location = |named: Option<String>| Location::named_or_configured(named.as_deref(), global, world);
     match word {
-        BackupCommand::Save { .. } | BackupCommand::Automatic(_) | BackupCommand::Agent(_) => {
+        BackupCommand::Save { .. } | BackupCommand::Automatic(_) => {
             unreachable!("they call a member")
         }
         BackupCommand::List { target: None } => {
@@ -112,6 +113,7 @@ pub async fn snapshot(
             keep_revocations,
             rehearsal,
             offline_peers_confirmed,
+            admins,
             key,
         } => {
             let configured = location(None).ok();
@@ -121,6 +123,7 @@ pub async fn snapshot(
                 keep_revocations,
                 rehearsal,
                 offline_peers_confirmed,
+                admins,
                 configured,
             };
             restore::restore(&location(target)?, options, &data_dir, &name, &key, output, world).await?;

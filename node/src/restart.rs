@@ -1,6 +1,6 @@
 //! `restart`: members restart one after the other, also when a new program reaches all of them in the same minute.
 //!
-//! The member that restarts is drained, which is an entry of the log that every released version understands. Each
+//! The member that restarts is drained, which is an entry of the log. Each
 //! member waits until no other one is drained, drains itself, and checks again: of two that do so at the same moment,
 //! the one whose entry came later is certain to see the other, and undrains itself. If this command is killed, its
 //! member returns to service by itself ([`raft::restart`]).
@@ -59,6 +59,9 @@ pub async fn restart(
     world: &World,
 ) -> Result<(), Problem> {
     let way = if args.prepare_stop { None } else { Some(RestartMethod::choose(args.command, global).await?) };
+    if way.is_some() {
+        cli::upgrade::require_rolling(ctx).await?;
+    }
     let before = this_member(ctx).await?;
     if way.is_some()
         && let Ok(config) = crate::read_config(global)
@@ -400,10 +403,7 @@ fn restart_order(all: &MemberList) -> usize {
 /// What the started member still lacks.
 fn missing(before: &MemberInfo, now: &MemberInfo, is_led: bool) -> Option<&'static str> {
     match now {
-        // Older versions do not report the number of their starts.
-        _ if now.incarnation != 0 && now.incarnation == before.incarnation => {
-            Some("its old process is still responding")
-        }
+        _ if now.incarnation == before.incarnation => Some("its old process is still responding"),
         _ if !is_led => Some("there is no leader"),
         _ if now.role != before.role => Some("it is not a voter yet"),
         _ if now.lag.is_none_or(|lag| lag > CAUGHT_UP_LAG) => Some("it is catching up"),
@@ -618,9 +618,6 @@ mod tests {
             Some("it is not a voter yet")
         );
         assert_eq!(missing(&before, &MemberInfo { lag: None, ..back.clone() }, true), Some("it is catching up"));
-        // An older program says nothing of its starts, before or after.
-        let old = MemberInfo { incarnation: 0, ..before };
-        assert_eq!((missing(&old, &old, true), missing(&old, &back, true)), (None, None));
     }
 
     #[tokio::test(start_paused = true)]

@@ -335,7 +335,7 @@ async fn deeply_nested_yaml_is_refused_by_every_command() {
         "configtest --config deep.yaml",
         "configtest --config derp.yaml",
         "policy convert --file deep.yaml",
-        "config migrate deep.yaml",
+        "migrate config deep.yaml",
         "users list --config deep.yaml",
     ] {
         let output = Command::new(PROGRAM).args(line.split(' ')).current_dir(&folder).output().await.unwrap();

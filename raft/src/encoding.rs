@@ -58,7 +58,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// Before the checksum of a file. It is valid neither in MessagePack nor in UTF-8, so damage cannot make it a part of the value.
 const CHECKSUM_MARK: u8 = 0xc1;
 
-/// [`encode`] and a checksum, which 0.3.0 and older ignore.
+/// [`encode`] and a checksum.
 pub fn encode_file<T: Serialize>(value: &T) -> Vec<u8> {
     let mut bytes = encode(value);
     let sum = crc32c::crc32c(&bytes);
@@ -266,7 +266,7 @@ pub enum PeerMethod {
     Remember = 8,
     /// Measures the round trip, and asks what has arrived (transport/link.rs).
     Probe = 9,
-    /// An append without entries, on a stream that carries nothing else. Older members take it for [`PeerMethod::Append`].
+    /// An append without entries, on a stream that carries nothing else.
     Heartbeat = 10,
     /// Bytes that are dropped, to open a connection or measure its throughput.
     Discard = 11,
@@ -274,7 +274,7 @@ pub enum PeerMethod {
     DialBack = 12,
     /// A question to a Tailscale client, which this crate only passes on.
     AskClient = 13,
-    /// Asks a member to try settings before they are stored; this crate only passes it on. From feature level 9.
+    /// Asks a member to try settings before they are stored; this crate only passes it on.
     TrySettings = 14,
     /// Requests a new certificate for this member (renewal.rs).
     Renew = 20,
@@ -374,7 +374,6 @@ enum AppendResultRow {
     HigherVote(WireVote),
 }
 
-/// 0.3.0 and older read and write only the [`WireLogId`].
 #[derive(Serialize, Deserialize)]
 struct ConflictRow {
     #[serde(flatten)]
@@ -412,9 +411,7 @@ impl WireFormat for types::AppendResult {
 pub struct WireVoteRequest {
     vote: WireVote,
     last: Option<WireLogId>,
-    #[serde(default)]
-    transfer: bool,
-    /// The leader that handed over. 0.3.0 and older send only `transfer`.
+    /// The leader that handed over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     transfer_from: Option<WireVote>,
 }
@@ -424,19 +421,17 @@ impl From<types::VoteRequest> for WireVoteRequest {
         WireVoteRequest {
             vote: request.vote.into(),
             last: request.last_log_id.map(Into::into),
-            transfer: request.leadership_transfer_from.is_some(),
             transfer_from: request.leadership_transfer_from.map(Into::into),
         }
     }
 }
 
-impl WireVoteRequest {
-    /// A transfer that names no leader is taken to come from the receiver's, whose vote is `own`.
-    pub fn request(self, own: types::Vote) -> types::VoteRequest {
+impl From<WireVoteRequest> for types::VoteRequest {
+    fn from(request: WireVoteRequest) -> types::VoteRequest {
         types::VoteRequest {
-            vote: self.vote.into(),
-            last_log_id: self.last.map(Into::into),
-            leadership_transfer_from: self.transfer_from.map(Into::into).or(self.transfer.then_some(own)),
+            vote: request.vote.into(),
+            last_log_id: request.last.map(Into::into),
+            leadership_transfer_from: request.transfer_from.map(Into::into),
         }
     }
 }

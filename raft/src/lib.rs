@@ -1,8 +1,8 @@
 //! Raft consensus, storage and transport of a cluster. The public API is [`Cluster`].
 //!
 //! A member starts with [`Cluster::start`], proposes commands with [`Cluster::propose`] and follows the State with
-//! [`Cluster::watch`]. Nothing of openraft leaves this crate. State and Command are opaque here, except to `apply.rs`
-//! and where the members table is read.
+//! [`Cluster::watch`]. Nothing of openraft leaves this crate. It proposes the commands that concern members, keys and
+//! certificates; all others it only passes on and applies.
 //!
 //! | module | subject | handle |
 //! |---|---|---|

@@ -6,5 +6,6 @@ pub mod client_questions;
 pub mod cluster;
 pub mod core;
 pub mod peer_service;
+mod raise;
 pub mod sealing_key;
 pub mod start;

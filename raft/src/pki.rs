@@ -37,7 +37,8 @@ use tokio::sync::watch;
 use world::{Clock, Entropy, World};
 use zeroize::Zeroizing;
 
-/// Negotiated between members that begin a connection with `transport/hello.rs`; with older ones it is `h2`.
+/// Negotiated between members that begin a connection with `transport/hello.rs`. Members of releases without it choose `h2`,
+/// and are recognized by that.
 pub const HELLO_PROTOCOL: &[u8] = b"hsraft/2";
 /// Negotiated between clusters of one tailnet (`backup/succession/exchange.rs`).
 pub const SUCCESSION_PROTOCOL: &[u8] = b"hsraft/succession";

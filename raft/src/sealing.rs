@@ -216,7 +216,12 @@ mod tests {
         let entropy = world::real::entropy();
         let key = SealingKey::new(&entropy);
         let mut state = State::default();
-        let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: 3, ..Member::default() };
+        let member = Member {
+            id: MemberId(1),
+            name: "hs1".into(),
+            feature_level: state_machine::FEATURE_LEVEL,
+            ..Member::default()
+        };
         let first = DataKey::after(0, &entropy);
         let secrets = ["noise", "ca"].map(|name| (name.to_owned(), first.seal(name, name.as_bytes(), &entropy)));
         let recovery = SealingKey::new(&entropy).seal(RECOVERY_SECRET, key.bytes(), &entropy);

@@ -82,8 +82,6 @@ pub const EXPORTER_LABEL: &[u8] = b"EXPERIMENTAL hsraft join v1";
 pub struct Caller {
     /// None: no client certificate; may only ask to join.
     pub member: Option<MemberId>,
-    /// Keying material of this very TLS connection: a proof over it cannot be replayed on another.
-    pub exporter: [u8; 32],
     pub from: SocketAddr,
     /// Cancelled when this connection is about to close; its streams then end by themselves.
     pub leaving: CancellationToken,

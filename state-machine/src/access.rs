@@ -1,11 +1,12 @@
 //! Authorization: who may make which change.
 //!
-//! With [`Feature::CallersInLog`](crate::Feature::CallersInLog) an entry names the caller's [`Credential`], and apply
-//! decides at that position of the log. A change of these rules therefore needs a feature level, like any other in apply.
+//! An entry names the caller's [`Credential`], and apply decides at that position of the log. A change of these rules
+//! therefore needs a feature level, like any other in apply.
 //!
 //! | module | holds |
 //! |---|---|
 //! | [`scope`] | groups of operations |
+//! | [`visible`] | the fields that limited callers see |
 //! | [`rights`] | what each role and key may do and see |
 //! | [`credential`] | the key or access token behind a request |
 //! | [`changes`] | the check of a command: who, which change, which object |
@@ -20,6 +21,7 @@ mod denial;
 mod rights;
 mod scope;
 mod self_service;
+mod visible;
 
 pub use changes::{Ground, authorize, prepare};
 pub use credential::Credential;

@@ -48,10 +48,9 @@ mod user_checks;
 mod users;
 mod webhooks;
 
-pub use self::policy::policy_edition_at;
 pub use client_updates::UpdateState;
 pub use drills::DrillWriter;
-pub use feature_levels::{BASE_LEVEL, FEATURE_LEVEL, Feature};
+pub use feature_levels::{FEATURE_LEVEL, Feature, PREVIOUS_RELEASE, SERVING_LEVEL, steps_without_rolling_upgrade};
 pub use identity_links::IssuerMove;
 pub use reset_clock::ValidAgain;
 
@@ -119,11 +118,14 @@ impl State {
         if !self.is_founded() && !matches!(command, Command::Found { .. }) {
             return Err(Refusal::NotFounded);
         }
-        self.admits(&command)?;
+        // An old log has only commands that its leader admitted at the level of that time.
+        if command.feature_level() > SERVING_LEVEL {
+            self.admits(&command)?;
+        }
         let before = self.may_learn_routes().then(|| self.clone());
         let outcome = self
             .execute(stamp, command, approves_routes)
-            .map_err(|refusal| if self.has(Feature::ReasonCodes) { refusal } else { refusal.as_released() })?;
+            .map_err(|refusal| if self.has(Feature::ReasonCodes) { refusal } else { refusal.without_codes() })?;
         if let Some(before) = before {
             self.review_learned_routes(&before);
         }

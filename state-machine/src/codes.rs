@@ -82,6 +82,9 @@ table! {
     LEVEL_TOO_LOW 1201, "the cluster does not support this yet", "some members run an older version, or the upgrade has not been finalized", "check the members' versions: hsraft cluster upgrade status; after upgrading all of them, run: hsraft cluster upgrade finalize";
     PROGRAM_TOO_OLD 1202, "a member's version is too old for the cluster", "that version does not support the cluster's feature level", "run a newer version; to see each member's version, run: hsraft cluster upgrade status";
     UPGRADE_NOT_YET 1203, "the upgrade cannot be finalized yet", "a member is unreachable, or has not run the new version for long enough", "find the member: hsraft cluster upgrade status; start it or wait, or pass --now to skip the waiting period";
+    UPGRADE_NOT_ROLLING 1204, "this version cannot be rolled into the cluster", "the cluster has skipped the previous release, or has not finalized it", "run the previous release on all members and finalize it; or stop all members, install this version on each, and start them all";
+    RAISE_PENDING 1205, "the member does not serve until its data from an earlier release is raised", "another member has not started with this version, or someone must choose the administrators", "the message says what is missing; see: hsraft cluster upgrade status";
+    ADMINS_UNCHOSEN 1206, "someone must choose the administrators", "in this data from 0.1.0, autogroup:admin matches every user; afterwards it matches only owners and admins", "name the users who stay in it with --admins NAME,NAME, or pass --admins= to keep only the oldest user";
 
     SIGN_IN_UNAVAILABLE 1301, "the identity provider cannot be reached", "it is down, slow, or unreachable from this member; registered nodes are not affected", "try again in a minute, or ask an administrator to register the device: hsraft nodes register; the member's log shows the cause; see docs/tailnet/oidc.md";
     SIGN_IN_OVER 1302, "this sign-in is no longer valid", "it was already completed, the page was open for more than 15 minutes, or the login URL is more than 7 days old", "start a new login on the device: tailscale up";
@@ -201,7 +204,7 @@ table! {
     ADDRESS_WRONG 9022, "the address is invalid", "it is neither a URL nor a host with a port", "use an address such as https://hs.example.com";
     API_KEY_MISSING 9023, "no API key was provided", "connecting to a member on another host requires an API key", "create a key on a member: hsraft apikeys create; then set it in HSRAFT_CLI_API_KEY";
     SPAN_WRONG 9024, "the duration is invalid", "a duration is a number followed by a unit", "use a value such as 90s, 15m or 24h";
-    UPGRADE_OTHER_PROGRAM 9025, "this binary cannot check another version", "a binary knows only its own data formats", "run the check with the other binary: ./hsraft-new upgrade check";
+    UPGRADE_OTHER_PROGRAM 9025, "this binary cannot check another version", "a binary knows only its own data formats", "run the check with the other binary: ./hsraft-new cluster upgrade check";
     NOT_A_CHECK_ID 9026, "the connection ID is invalid", "a connection ID contains only letters and digits", "list the connections: hsraft auth ssh list";
     FORMAT_UNFIT 9027, "this command does not support that output format", "md and html are available only for reports", "use another format, or export a report: hsraft cluster drill report -o html";
     SCRUB_NONE 9028, "the integrity check returned no result", "the member stopped or restarted during the check", "try again: hsraft cluster verify --deep";

@@ -28,7 +28,7 @@ pub struct LogEntry {
     #[serde(default)]
     pub by: String,
     pub command: Command,
-    /// Present for a change through the API, with [`Feature::CallersInLog`](crate::Feature::CallersInLog).
+    /// Present for a change through the API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api: Option<Box<ApiRequest>>,
 }

@@ -30,7 +30,7 @@
 //! | [`availability`] | which members store entries, could lead, and may be away |
 //! | [`findings`] | what can be wrong with the cluster, in English and Chinese |
 //! | [`text`] | counts in messages |
-//! | [`reason`], [`wording`] | why a value is invalid; how the texts that earlier feature levels store are shown |
+//! | [`reason`] | why a value is invalid |
 //! | [`invariants`] | what must be true after every command |
 
 pub mod access;
@@ -73,11 +73,10 @@ mod tables;
 mod text;
 mod upgrade_losses;
 mod version;
-pub mod wording;
 
 pub use apply::{
-    ApplyContext, BASE_LEVEL, DrillWriter, FEATURE_LEVEL, Feature, IssuerMove, UpdateState, ValidAgain,
-    policy_edition_at,
+    ApplyContext, DrillWriter, FEATURE_LEVEL, Feature, IssuerMove, PREVIOUS_RELEASE, SERVING_LEVEL, UpdateState,
+    ValidAgain, steps_without_rolling_upgrade,
 };
 pub use codec::DecodeError;
 pub use command::{

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Reason, access::Denial, model::*, wording};
+use crate::{Reason, access::Denial, model::*};
 
 /// The result of a command. Stored with the request id, so that a retry gets the same.
 pub type CommandResult = Result<Outcome, Refusal>;
@@ -164,13 +164,11 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// In the form that feature levels below 8 store.
-    pub(crate) fn as_released(&self) -> Refusal {
+    /// In the form that feature levels below 8 store, and that the releases of those levels can read in a backup.
+    pub(crate) fn without_codes(&self) -> Refusal {
         match self.clone() {
-            Refusal::Rejected { what, reason } => Refusal::Invalid { what, why: reason.released_text() },
-            Refusal::AddressRejected { address, reason } => {
-                Refusal::AddressUnfit { address, why: reason.released_text() }
-            }
+            Refusal::Rejected { what, reason } => Refusal::Invalid { what, why: reason.to_string() },
+            Refusal::AddressRejected { address, reason } => Refusal::AddressUnfit { address, why: reason.to_string() },
             other => other,
         }
     }
@@ -244,7 +242,7 @@ impl fmt::Display for Refusal {
         match self {
             Refusal::NotFound { what, name } => write!(f, "{what} {name:?} not found"),
             Refusal::Taken { what, name } => write!(f, "{what} {name:?} already exists"),
-            Refusal::Invalid { what, why } => write!(f, "invalid {what}: {}", wording::shown(why)),
+            Refusal::Invalid { what, why } => write!(f, "invalid {what}: {why}"),
             Refusal::UserHasNodes { nodes } => {
                 write!(f, "the user still has {}; delete or move the nodes first", crate::counted(nodes, "node"))
             }
@@ -273,7 +271,7 @@ impl fmt::Display for Refusal {
             Refusal::NameInUse { name, by } => {
                 write!(f, "the DNS name {name:?} is already used by {by}; choose another name, or free this one first")
             }
-            Refusal::AddressUnfit { address, why } => write!(f, "{address} cannot be used: {}", wording::shown(why)),
+            Refusal::AddressUnfit { address, why } => write!(f, "{address} cannot be used: {why}"),
             Refusal::NameNotOwn { own } => write!(f, "this node can set only the name {own}"),
             Refusal::TooManyRecords { most } => {
                 write!(f, "the node already has {most} TXT records; the oldest expires within ten minutes")
@@ -316,7 +314,7 @@ impl fmt::Display for Refusal {
             Refusal::AlreadyFounded => f.write_str("the cluster already exists"),
             Refusal::NotFounded => f.write_str("the cluster has not been created yet"),
             Refusal::LoginOver => f.write_str("the login is no longer valid"),
-            Refusal::PolicyRejected { why } => write!(f, "policy rejected: {}", policy::wording::shown(why)),
+            Refusal::PolicyRejected { why } => write!(f, "policy rejected: {why}"),
             Refusal::LevelTooLow { needs, at } => write!(
                 f,
                 "this requires feature level {needs}, but the cluster is at level {at}; after upgrading all members, \

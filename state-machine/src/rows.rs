@@ -127,11 +127,19 @@ impl State {
         }
     }
 
-    /// A hash of the rows, which members compare. With [`Feature::HashOmitsAnswers`] it leaves out stored answers:
-    /// they contain the texts of refusals, and a later program may word them differently.
+    /// A hash of the rows, which members compare. It leaves out stored answers: they contain the texts of refusals, and
+    /// another program may word them differently.
     pub fn hash(&self) -> [u8; 32] {
+        self.hash_rows(false)
+    }
+
+    /// The hash in the header of a backup, as the release of this state's level computes it.
+    pub fn hash_in_backup(&self) -> [u8; 32] {
+        self.hash_rows(!self.has(Feature::HashOmitsAnswers))
+    }
+
+    fn hash_rows(&self, answers_count: bool) -> [u8; 32] {
         let mut hash = Sha256::new();
-        let answers_count = !self.has(Feature::HashOmitsAnswers);
         for (key, value) in self.rows().filter(|(key, _)| answers_count || key[0] != REQUESTS) {
             for part in [key, value] {
                 hash.update((part.len() as u64).to_be_bytes());

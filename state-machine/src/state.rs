@@ -116,7 +116,7 @@ pub(crate) struct ClusterRow {
     pub last_ipv6: Option<Ipv6Addr>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_confirmed: Option<RecoveryKeyConfirmation>,
-    /// Until then, tokens from before [`Feature::RotatingTokenKey`](crate::Feature::RotatingTokenKey) are accepted.
+    /// Until then, earlier releases accept tokens from before [`Feature::RotatingTokenKey`](crate::Feature::RotatingTokenKey).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub old_tokens_until: Option<Timestamp>,
     /// When the cluster was restored or recovered, unless its sealing key was rotated since.

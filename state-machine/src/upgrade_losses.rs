@@ -1,10 +1,10 @@
-//! Who loses access when the cluster is raised to this program's feature level.
+//! Who loses access when the cluster is raised to its next feature level.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use policy::{Policy, UserRole};
 
-use crate::{FEATURE_LEVEL, model::*, state::State};
+use crate::{Command, FEATURE_LEVEL, Feature, SERVING_LEVEL, model::*, state::State};
 
 /// Access that ends with the upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,13 +20,14 @@ pub enum UpgradeLoss {
 }
 
 impl State {
-    /// Found by comparing what the policy makes of each user now and at [`FEATURE_LEVEL`].
+    /// Found by comparing what the policy makes of each user now and after the raise. Old data is raised only so far that it
+    /// can be served.
     pub fn upgrade_losses(&self, policy: &Policy) -> Vec<UpgradeLoss> {
         if self.feature_level() >= FEATURE_LEVEL {
             return Vec::new();
         }
         let mut after = self.clone();
-        after.enter_level(FEATURE_LEVEL);
+        after.enter_level(if self.feature_level() < SERVING_LEVEL { SERVING_LEVEL } else { FEATURE_LEVEL });
         let (names_admins, names) = (policy.names_role(UserRole::Admin), policy.user_names().collect::<BTreeSet<_>>());
         let mut losses = Vec::new();
         for (row, later) in self.users().values().zip(after.users().values()) {
@@ -52,11 +53,50 @@ impl State {
             for key in self.pre_auth_keys_of(row.id).filter(|key| !key.tags.is_empty() && key.is_usable(self.now())) {
                 let owned = policy.tags().filter(|tag| !key.tags.contains(*tag) && policy.may_own_tag(&was, tag));
                 let tags: Vec<String> = owned.map(str::to_owned).collect();
-                if !tags.is_empty() && self.has(crate::Feature::KeyDecidesOwner) {
+                if !tags.is_empty() && self.has(Feature::KeyDecidesOwner) && !self.has(Feature::TagsFromOneSource) {
                     losses.push(UpgradeLoss::KeyTags { key: key.id, tags });
                 }
             }
         }
         losses
+    }
+
+    /// The same as a sentence each.
+    pub fn describe_upgrade_losses(&self, policy: &Policy) -> Vec<String> {
+        let name = |id| self.user(id).map_or("", |user| user.name.as_str());
+        let sentence = |loss| match loss {
+            UpgradeLoss::Admin { user } => format!("{} loses the rules for autogroup:admin", name(user)),
+            UpgradeLoss::Name { user, name: shared, oldest } => {
+                format!("{} loses the rules for {shared}, which will match only {}", name(user), name(oldest))
+            }
+            UpgradeLoss::KeyTags { key, tags } => {
+                format!("pre-auth key {key} can no longer assign {}", tags.join(", "))
+            }
+            UpgradeLoss::NodeTags { node, tags } => {
+                format!(
+                    "node {node} keeps {} only until its next login, because its user is not a tag owner",
+                    tags.join(", ")
+                )
+            }
+        };
+        self.upgrade_losses(policy).into_iter().map(sentence).collect()
+    }
+
+    /// The users who leave `autogroup:admin` unless a person makes them administrators. No other loss leaves a choice.
+    pub fn users_losing_admin(&self) -> Vec<&User> {
+        let losses = self.policy_in_force().map(|policy| self.upgrade_losses(policy)).unwrap_or_default();
+        let users = losses.into_iter().filter_map(|loss| match loss {
+            UpgradeLoss::Admin { user } => self.user(user).map(|user| &**user),
+            _ => None,
+        });
+        users.collect()
+    }
+
+    /// Makes these users administrators, once the level has been raised. An owner stays one.
+    pub fn commands_to_appoint(&self, admins: &[UserId]) -> Vec<Command> {
+        let others = admins.iter().filter(|id| self.user(**id).is_some_and(|user| user.role != Role::Owner));
+        others
+            .map(|&user| Command::SetUserRole { user, role: Role::Admin, delegation: Delegation::default() })
+            .collect()
     }
 }

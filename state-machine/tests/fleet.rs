@@ -174,16 +174,14 @@ fn a_flapping_home_region_and_a_new_stream_move_no_route() {
 }
 
 #[test]
-fn regional_routing_follows_its_setting_and_needs_level_9() {
+fn regional_routing_follows_its_setting() {
     let mut tailnet = with_routers(RouteSelection::default());
     assert!(tailnet.state.regional_routers().is_empty());
     let regional = Settings { route_selection: RouteSelection::RegionalRoutingFailover, ..Settings::default() };
-    for (settings, expected) in [(regional.clone(), [1, 2, 1]), (Settings::default(), [1, 1, 1])] {
+    for (settings, expected) in [(regional, [1, 2, 1]), (Settings::default(), [1, 1, 1])] {
         tailnet.apply(Command::ApplySettings { settings });
         assert_eq!(tailnet.routers(), expected);
     }
-    let refused = Tailnet::new(8, Settings::default()).try_apply(Command::ApplySettings { settings: regional });
-    assert_eq!(refused, Err(Refusal::LevelTooLow { needs: 9, at: 8 }));
 }
 
 fn announcing() -> Settings {

@@ -100,20 +100,14 @@ fn a_restore_that_keeps_all_revocations_gives_nobody_more_access() {
         let (later, mut earlier) = (replay(&entries), State::default());
         for entries in entries.chunks(COMMANDS / 10) {
             entries.iter().for_each(|(revision, entry)| _ = earlier.apply_entry(*revision, entry));
-            if earlier.feature_level() < later.feature_level() || earlier.now() > later.now() {
+            if earlier.now() > later.now() {
                 continue;
             }
             let (mut restored, now) = (earlier.clone(), later.now());
             restored.avoid_reuse_from(&later);
             kinds.extend(restored.revocations_in(&later).iter().map(|revocation| revocation.kind));
             let KeptRevocations { mut state, commands, failed } = restored.keep_revocations(&later, |_| true, now);
-            if !failed.is_empty() {
-                // The restore reports them: before level 7, no user can be suspended.
-                let is_expected =
-                    earlier.feature_level() < 7 && failed.iter().all(|it| it.kind == RevocationKind::Users);
-                assert!(is_expected, "seed {seed} at {}: {failed:?}", earlier.revision());
-                continue;
-            }
+            assert!(failed.is_empty(), "seed {seed} at {}: {failed:?}", earlier.revision());
             for command in commands {
                 state.apply(ApplyContext { at: now, revision: later.revision() }, command).unwrap();
             }
@@ -220,11 +214,11 @@ fn damaged_commands_do_no_harm() {
     assert!(decoded > SEEDS as usize * COMMANDS / 2, "{decoded} of the damaged commands could be decoded");
 }
 
-/// Members of different programs compare hashes. At level 5 the released program counts stored answers; from level 6
-/// on a later program may word a refusal differently.
+/// Members of different programs compare hashes, and may word a refusal differently. Only in a backup at level 5 do stored
+/// answers count, because the release of that level checks them.
 #[test]
 fn members_agree_whatever_the_words_of_a_refusal() {
-    for (level, counts) in [(5, true), (Feature::HashOmitsAnswers.level(), false)] {
+    for (level, counts) in [(5, true), (FEATURE_LEVEL, false)] {
         let mut state = State::default();
         let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: level, ..Member::default() };
         let found = Command::Found { cluster_id: "c".into(), member, settings: Settings::default(), secrets: vec![] };
@@ -239,7 +233,8 @@ fn members_agree_whatever_the_words_of_a_refusal() {
             .apply_entry(Revision(2), &entry(Some(RequestId(1)), Command::DeleteUser { user: UserId(8) }))
             .unwrap_err();
         assert_ne!(state.to_snapshot(), other.to_snapshot());
-        assert_eq!(state.hash() != other.hash(), counts, "level {level}");
+        assert_eq!(state.hash(), other.hash(), "level {level}");
+        assert_eq!(state.hash_in_backup() != other.hash_in_backup(), counts, "level {level}");
         other.apply_entry(Revision(3), &entry(None, Command::SetDerpRegions { regions: vec![] })).unwrap();
         assert_ne!(state.hash(), other.hash());
     }
@@ -286,9 +281,11 @@ fn hot_commands_change_only_what_they_name() {
     };
     let node = state.nodes().values().nth(1_234).unwrap().clone();
     let change = PresenceChange { node: node.id, session: SessionId(9), here: true };
-    assert_eq!(apply(&mut state, Command::Presence { member: MemberId(1), changes: vec![change] }), 2);
+    // The clock, the presence, and the number of online nodes in this period.
+    assert_eq!(apply(&mut state, Command::Presence { member: MemberId(1), changes: vec![change] }), 3);
     let report = NodeReport { node: node.id, node_key: node.node_key, home_derp: Some(901), ..NodeReport::default() };
-    assert_eq!(apply(&mut state, Command::Report { reports: vec![report] }), 2);
+    // The clock, the node, and its presence, which has its region.
+    assert_eq!(apply(&mut state, Command::Report { reports: vec![report] }), 3);
     // All others are the same `Arc`, not copies.
     let same = |(id, row): (&NodeId, &Arc<Node>)| Arc::ptr_eq(row, first.node(*id).unwrap());
     assert_eq!(state.nodes().iter().filter(|row| same(*row)).count(), 1_999);

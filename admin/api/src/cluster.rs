@@ -53,7 +53,7 @@ impl Delivery {
 #[serde(rename_all = "camelCase", default)]
 pub struct DrillWrites {
     pub ranges: Vec<DrillWriteRange>,
-    /// Below feature level 8, test writes that are older than this are no longer listed.
+    /// Always null: test writes are listed until their drill ends.
     pub kept_for_secs: Option<u64>,
 }
 
@@ -75,8 +75,7 @@ impl DrillWrites {
                 .drill_writes()
                 .map(|[drill, writer, first, last]| DrillWriteRange { drill, writer, first, last })
                 .collect(),
-            kept_for_secs: (!state.has(state_machine::Feature::DrillWrites))
-                .then(|| state.answers_kept_for().as_secs()),
+            kept_for_secs: None,
         }
     }
 }
@@ -254,6 +253,9 @@ pub struct UpgradeStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<String>,
     pub members: Vec<MemberVersion>,
+    /// What the member waits for, while it does not serve because its data is from before the previous release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<String>,
 }
 
 /// The version that a member runs.
@@ -488,7 +490,7 @@ pub struct DrillStatus {
     /// With `hash=true`, the revision of the state and its hash.
     pub revision: u64,
     pub state_hash: Option<String>,
-    /// Whether the member accepts test writes. Absent up to version 0.2.0.
+    /// Always true: the member accepts test writes.
     pub test_writes: bool,
     /// With `token=true`.
     pub token: Option<String>,

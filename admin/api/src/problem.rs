@@ -36,7 +36,9 @@ pub mod exit {
     pub fn of(code: &ErrorCode) -> i32 {
         match code.number {
             1101..=1107 => TOKEN,
-            1202 => SKEW,
+            1202 | 1204 => SKEW,
+            1205 => STILL_STARTING,
+            1206 => USAGE,
             2001 | 2002 | 2004 | 2021 => NO_QUORUM,
             3002..=3007 | 3026 => USAGE,
             3010 | 3019 => TOKEN,

@@ -22,7 +22,7 @@ pub struct UrlList {
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct UrlUse {
-    /// Empty for nodes that have not connected at feature level 8, or only to a URL that is not configured.
+    /// Empty for nodes that have not connected yet, or only to a URL that is not configured.
     pub url: String,
     pub nodes: u64,
 }

@@ -95,19 +95,18 @@ pub enum BackupCommand {
         #[arg(long, conflicts_with = "rehearsal")]
         offline_peers_confirmed: bool,
         #[command(flatten)]
+        admins: AdminsArgs,
+        #[command(flatten)]
         key: KeyArgs,
     },
     #[command(flatten)]
     Automatic(BackupAgentCommand),
-    /// Inspect automatic backups
-    #[command(subcommand, hide = true)]
-    Agent(BackupAgentCommand),
 }
 
 impl BackupCommand {
     /// Whether it asks a member about the automatic backups.
     pub fn is_status(&self) -> bool {
-        matches!(self, BackupCommand::Automatic(_) | BackupCommand::Agent(_))
+        matches!(self, BackupCommand::Automatic(_))
     }
 }
 
@@ -168,6 +167,16 @@ pub struct RecoverArgs {
     /// Restore a test cluster that leaves the old cluster, its backups, webhooks and certificates alone
     #[arg(long)]
     pub rehearsal: bool,
+    #[command(flatten)]
+    pub admins: AdminsArgs,
+}
+
+/// The choice that data from before the roles of users needs.
+#[derive(Args, Debug, Default)]
+pub struct AdminsArgs {
+    /// Users who get the admin role; required for data from 0.1.0 whose policy uses autogroup:admin
+    #[arg(long, value_delimiter = ',', value_name = "USERS")]
+    pub admins: Option<Vec<String>>,
 }
 
 /// What can be done before.

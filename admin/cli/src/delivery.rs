@@ -48,7 +48,7 @@ pub async fn report(ctx: &CommandContext, waits: bool) -> Result<(), Problem> {
     };
     let mut delivery: Delivery = match ctx.client.get(PATH).await {
         Ok(delivery) => delivery,
-        // An earlier release lacks the route, and a restricted key the permission.
+        // A restricted key lacks the permission.
         Err(_) if !waits => return Ok(()),
         Err(problem) => return Err(unknown(problem)),
     };

@@ -1,4 +1,4 @@
-//! The subcommands, by noun. `old_syntax.rs` has the places where earlier releases had them.
+//! The subcommands, by noun.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,6 @@ use crate::{
 pub enum CliCommand {
     /// Create a cluster with this machine as its first member, and print the join command for the next member
     #[command(
-        alias = "found",
         after_help = "Examples:\n  hsraft init https://hs.example.com\n  hsraft init https://hs.example.com --cert fullchain.pem --key privkey.pem\n  hsraft init http://203.0.113.1:8080\n  hsraft init https://hs.example.com --plain-http   # behind a proxy that terminates TLS"
     )]
     Init(InitArgs),
@@ -29,7 +28,7 @@ pub enum CliCommand {
     #[command(after_help = "Example:\n  hsraft serve --config /etc/hsraft/config.yaml")]
     Serve(ServeArgs),
     /// Migrate from Headscale, or back to it
-    #[command(subcommand, alias = "config")]
+    #[command(subcommand)]
     Migrate(MigrateCommand),
     /// Run a test cluster on this machine
     #[command(subcommand)]
@@ -76,7 +75,7 @@ pub enum CliCommand {
     #[command(subcommand, alias = "setting")]
     Settings(settings::SettingsCommand),
     /// Save, list, verify and restore backups
-    #[command(subcommand, aliases = ["backups", "snapshot", "snapshots"])]
+    #[command(subcommand, alias = "backups")]
     Backup(backup::BackupCommand),
     /// Manage the keys that encrypt the cluster's secrets
     #[command(subcommand)]
@@ -145,7 +144,7 @@ pub enum OauthCommand {
     #[command(flatten)]
     Clients(oauth_clients::OauthClientCommand),
     /// Manage federated identities, with which CI jobs and pods join without a secret
-    #[command(subcommand, aliases = ["federated-identities", "federated-identity"])]
+    #[command(subcommand)]
     Federated(federated_identities::FederatedIdentityCommand),
 }
 
@@ -153,7 +152,7 @@ pub enum OauthCommand {
 #[derive(Debug, Subcommand)]
 pub enum MemberCommand {
     /// List the members of the cluster
-    #[command(aliases = ["ls", "members"], after_help = "Example:\n  hsraft member list --watch")]
+    #[command(alias = "ls", after_help = "Example:\n  hsraft member list --watch")]
     List(cluster::MembersArgs),
     /// Check the disk, network, DNS, certificates, clocks and backups of this machine; exits with code 16 if a check
     /// fails
@@ -240,7 +239,7 @@ pub enum KeyCommand {
     #[command(flatten)]
     Data(certificates::DataKeyCommand),
     /// Manage the recovery key, which decrypts backups
-    #[command(subcommand, alias = "recovery-key")]
+    #[command(subcommand)]
     Recovery(backup::RecoveryKeyCommand),
 }
 
@@ -262,10 +261,7 @@ pub enum MigrateCommand {
     Export(program::ExportArgs),
     /// Convert a configuration file from Headscale 0.22 to 0.28 to the current keys; keeps comments and lists the
     /// changes
-    #[command(
-        alias = "migrate",
-        after_help = "Example:\n  hsraft migrate config /etc/headscale/config.yaml > /etc/hsraft/config.yaml"
-    )]
+    #[command(after_help = "Example:\n  hsraft migrate config /etc/headscale/config.yaml > /etc/hsraft/config.yaml")]
     Config {
         /// Configuration file to convert
         file: PathBuf,

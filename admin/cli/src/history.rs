@@ -62,10 +62,6 @@ pub async fn run(args: HistoryArgs, ctx: &CommandContext) -> Result<(), Problem>
     let path = format!("/api/v1/cluster/history?limit={}{}{filters}", args.lines, args.time.query(ctx.now)?);
     let history: History = ctx.client.get(&path).await?;
     ctx.output.show_native(&history, || table(&history, ctx.output.language.into()).render())?;
-    if !history.is_recorded {
-        ctx.output
-            .warn(&["the history is kept from feature level 9 on; run: hsraft cluster upgrade finalize".to_owned()]);
-    }
     if history.omitted > 0 {
         ctx.output
             .notice(&format!("{} earlier entries are not shown; raise --lines, or pass --until", history.omitted));

@@ -15,6 +15,7 @@ mod bundle;
 pub mod certificates;
 pub mod clock;
 pub mod cluster;
+pub mod cobra_syntax;
 pub mod context;
 mod debug;
 mod delivery;
@@ -36,7 +37,6 @@ mod lock;
 mod logins;
 mod nodes;
 mod oauth_clients;
-pub mod old_syntax;
 pub mod output;
 mod policy;
 mod pre_auth_keys;
@@ -49,7 +49,7 @@ mod settings;
 mod shell;
 mod ssh;
 pub mod table;
-mod upgrade;
+pub mod upgrade;
 pub mod urls;
 pub mod users;
 pub mod verify;
@@ -62,7 +62,10 @@ use std::{
 };
 
 use api::problem::{Problem, exit};
-use clap::{Args, CommandFactory, FromArgMatches, Parser};
+use clap::{
+    Args, CommandFactory, FromArgMatches, Parser,
+    error::{ContextKind, ContextValue},
+};
 use futures::future::LocalBoxFuture;
 use state_machine::codes;
 
@@ -133,14 +136,30 @@ pub fn command() -> clap::Command {
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, i32> {
     let words: Vec<OsString> = words.into_iter().collect();
     let is_headscale = called_as_headscale(words.first());
-    let words = old_syntax::accept_old_syntax(words);
+    let words = cobra_syntax::accept_cobra_syntax(words);
     match command().try_get_matches_from(words).and_then(|it| Ok((Cli::from_arg_matches(&it)?, delivery::flag(&it)))) {
         Ok((cli, wait_for_nodes)) => Ok(Cli { global: GlobalOptions { wait_for_nodes, ..cli.global }, ..cli }),
         Err(error) => {
+            let error = with_full_commands(error);
             print_help_or_error(&error, Language::from_environment());
             Err(exit_as(is_headscale, error.exit_code()))
         }
     }
+}
+
+/// For a command that was typed without its noun, suggests where it is instead of the words that clap finds similar.
+fn with_full_commands(mut error: clap::Error) -> clap::Error {
+    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return error };
+    let root = command();
+    let found = root
+        .get_subcommands()
+        .filter(|noun| !noun.is_hide_set())
+        .filter_map(|noun| Some(format!("hsraft {} {}", noun.get_name(), noun.find_subcommand(word)?.get_name())));
+    let found = Vec::from_iter(found);
+    if (1..=2).contains(&found.len()) {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(found));
+    }
+    error
 }
 
 /// Help goes to standard output, errors to standard error; a failure to print is ignored.

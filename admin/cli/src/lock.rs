@@ -51,7 +51,7 @@ pub async fn run(command: LockCommand, ctx: &CommandContext) -> Result<(), Probl
     Ok(())
 }
 
-/// Before a node is deleted. A member of an earlier version has no such route.
+/// Before a node is deleted.
 pub async fn warn_of_deletion(ctx: &CommandContext, name: &str) {
     if let Ok(status) = ctx.client.get::<LockStatus>(PATH).await {
         ctx.output.warn(status.deletion_warning(name).as_slice());

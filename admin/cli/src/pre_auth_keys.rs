@@ -101,9 +101,6 @@ pub async fn run(word: PreAuthKeyCommand, ctx: &CommandContext) -> Result<(), Pr
                 made => made?,
             };
             ctx.output.warn(&warnings);
-            if needs_approval && reply.pre_auth_key.created_by.is_none() {
-                ctx.output.warn(&["this member runs an older version, which ignores --needs-approval".to_owned()]);
-            }
             let key = &reply.pre_auth_key.key;
             // The key comes last, also with `docker exec -t`.
             if ctx.output.shows_hints() {

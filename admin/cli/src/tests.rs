@@ -111,11 +111,11 @@ fn words_of_headscale() {
         "gen private-key -o json",
         "completion bash",
         "completion zsh --name headscale",
-        "manual /tmp/x",
+        "generate manual /tmp/x",
         "serve --migrate-only",
-        "import --from headscale --db x.sqlite --dry-run",
-        "import --noise-key k -c x.yaml",
-        "export --to headscale --db x.sqlite",
+        "migrate import --from headscale --db x.sqlite --dry-run",
+        "migrate import --noise-key k -c x.yaml",
+        "migrate export --to headscale --db x.sqlite",
         "health",
         "version",
         "version -o json",
@@ -125,49 +125,49 @@ fn words_of_headscale() {
         "-c x.yaml serve",
         "join 10.0.0.1:7443 --token t",
         "join a:1,b:2 --token t -c x.yaml",
-        "members",
-        "members --watch",
+        "member list",
+        "member list --watch",
         "member remove hs2",
         "member remove hs2 --risk-quorum --yes",
         "member promote hs4",
         "member demote hs4",
-        "drain",
-        "drain hs2",
-        "undrain hs2",
-        "leave --drain-timeout 1m",
-        "leave --wipe --data-dir /var/lib/hsraft",
+        "member drain",
+        "member drain hs2",
+        "member undrain hs2",
+        "member leave --drain-timeout 1m",
+        "member leave --wipe --data-dir /var/lib/hsraft",
         "key unlock /mnt/sealing.key --to /run/hsraft/sealing.key",
         "join a:1 --token t --replace hs3",
         "status -o yaml",
-        "token create --ttl 1h --name hs2 --role learner",
-        "token list",
-        "token revoke abc",
-        "transfer-leader",
-        "verify",
-        "verify --cluster --deep",
-        "verify --deep --data-dir d",
-        "snapshot save x.hsfull",
-        "snapshot list /backup",
-        "snapshot list s3://backups/ours",
-        "snapshot save s3://backups/ours",
-        "snapshot agent status",
-        "recover plan --survivor a --survivor b --backup s3://backups/ours",
-        "snapshot inspect x.hsfull",
-        "snapshot verify /backup --restore-dry-run --recovery-key-file k",
-        "snapshot prune /backup --keep 24h,7d,4w",
-        "snapshot restore /backup --data-dir d --name hs1 --recovery-key-file k --at 2026-09-01T10:00:00Z",
-        "recover plan --survivor a --survivor b",
-        "recover --force-new-cluster --data-dir d --expect-last-log 9 --acknowledge-data-loss",
-        "cert status",
-        "cert renew hs2",
-        "cert rotate-ca --wait 5m",
+        "member token create --ttl 1h --name hs2 --role learner",
+        "member token list",
+        "member token revoke abc",
+        "member transfer-leader",
+        "cluster verify",
+        "cluster verify --cluster --deep",
+        "cluster verify --deep --data-dir d",
+        "backup save x.hsfull",
+        "backup list /backup",
+        "backup list s3://backups/ours",
+        "backup save s3://backups/ours",
+        "backup status",
+        "cluster recover plan --survivor a --survivor b --backup s3://backups/ours",
+        "backup inspect x.hsfull",
+        "backup verify /backup --restore-dry-run --recovery-key-file k",
+        "backup prune /backup --keep 24h,7d,4w",
+        "backup restore /backup --data-dir d --name hs1 --recovery-key-file k --at 2026-09-01T10:00:00Z",
+        "cluster recover plan --survivor a --survivor b",
+        "cluster recover --force-new-cluster --data-dir d --expect-last-log 9 --acknowledge-data-loss",
+        "cluster cert status",
+        "cluster cert renew hs2",
+        "cluster cert rotate-ca --wait 5m",
         "key rotate",
         "key rotate --sealing-key",
-        "recovery-key create",
+        "key recovery create",
         "explain",
         "explain HSR-2001",
-        "recovery-key confirm hsrk1-x",
-        "transfer-leader --to hs2",
+        "key recovery confirm hsrk1-x",
+        "member transfer-leader --to hs2",
         "lab up",
         "lab up --members 3 --dir x --base-port 9000 -o json",
         "lab status --dir x",
@@ -180,7 +180,7 @@ fn words_of_headscale() {
     ];
     for line in lines {
         let words = ["hsraft"].into_iter().chain(line.split(' ').map(|word| if word == "''" { "" } else { word }));
-        let words = old_syntax::accept_old_syntax(words.map(OsString::from).collect());
+        let words = cobra_syntax::accept_cobra_syntax(words.map(OsString::from).collect());
         if let Err(error) = Cli::try_parse_from(words) {
             panic!("{line}: {error}");
         }
@@ -202,6 +202,14 @@ fn nonsense_is_refused_with_exit_code_2() {
     ] {
         let error = Cli::try_parse_from(["hsraft"].into_iter().chain(line.split(' '))).expect_err(line);
         assert_eq!(error.exit_code(), 2, "{line}");
+    }
+}
+
+#[test]
+fn a_command_without_its_noun_is_refused_with_its_full_name() {
+    for (word, full) in [("restart", "hsraft member restart"), ("upgrade", "hsraft cluster upgrade")] {
+        let error = with_full_commands(command().try_get_matches_from(["hsraft", word]).unwrap_err());
+        assert!(error.exit_code() == 2 && error.to_string().contains(full), "{error}");
     }
 }
 

@@ -6,7 +6,7 @@ use api::{
 };
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use state_machine::{FEATURE_LEVEL, codec, codes};
+use state_machine::{FEATURE_LEVEL, SERVING_LEVEL, codec, codes, steps_without_rolling_upgrade};
 
 use super::{
     context::CommandContext,
@@ -18,7 +18,7 @@ use super::{
 pub enum UpgradeCommand {
     /// Check whether this version is compatible with the cluster; run it with the new binary before you upgrade the
     /// first member
-    #[command(after_help = "Example:\n  ./hsraft-new upgrade check")]
+    #[command(after_help = "Example:\n  ./hsraft-new cluster upgrade check")]
     Check(CheckArgs),
     /// Show the version of each member and the next step
     #[command(after_help = "Example:\n  hsraft cluster upgrade status")]
@@ -63,6 +63,23 @@ async fn ask(ctx: &CommandContext) -> Result<UpgradeStatus, Problem> {
     ctx.client.get("/api/v1/cluster/upgrade").await
 }
 
+/// Refuses a cluster in which a member that is restarted with this program would not serve.
+pub async fn require_rolling(ctx: &CommandContext) -> Result<UpgradeStatus, Problem> {
+    let upgrade = ask(ctx).await?;
+    if let Some(obstacle) = &upgrade.waiting_for {
+        return Err(Problem::of(&codes::RAISE_PENDING, format!("this member does not serve yet: {obstacle}")));
+    }
+    if upgrade.feature_level < SERVING_LEVEL {
+        ctx.output.warn(&upgrade.losses);
+        let (level, steps) = (upgrade.feature_level, steps_without_rolling_upgrade());
+        return Err(Problem::of(
+            &codes::UPGRADE_NOT_ROLLING,
+            format!("the cluster uses feature level {level}; {steps}"),
+        ));
+    }
+    Ok(upgrade)
+}
+
 async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Problem> {
     let this = env!("CARGO_PKG_VERSION");
     if let Some(other) = version.filter(|version| version.trim_start_matches('v') != this) {
@@ -73,7 +90,7 @@ async fn check(version: Option<&str>, ctx: &CommandContext) -> Result<i32, Probl
             ),
         ));
     }
-    let upgrade = ask(ctx).await?;
+    let upgrade = require_rolling(ctx).await?;
     if upgrade.feature_level > FEATURE_LEVEL {
         return Err(Problem::of(
             &codes::START_SKEW,
@@ -121,6 +138,7 @@ pub fn page(upgrade: &UpgradeStatus) -> String {
         ]);
     }
     let next = match upgrade.common_level {
+        _ if let Some(obstacle) = &upgrade.waiting_for => format!("this member does not serve yet: {obstacle}"),
         None => "a member has not reported its version; find it with hsraft member list and start it".to_owned(),
         Some(common) if upgrade.can_finalize => format!(
             "all members have supported feature level {common} for {}; when you no longer need to roll back, run: \
@@ -152,6 +170,9 @@ fn losses(upgrade: &UpgradeStatus) -> String {
 
 async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandContext) -> Result<i32, Problem> {
     let before = ask(ctx).await?;
+    if let Some(obstacle) = before.waiting_for.as_ref().filter(|_| !before.can_finalize) {
+        return Err(Problem::of(&codes::RAISE_PENDING, format!("nothing can be finalized yet: {obstacle}")));
+    }
     if before.common_level.is_some() && !before.can_finalize {
         let older: Vec<&str> = before
             .members

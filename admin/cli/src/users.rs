@@ -168,11 +168,7 @@ pub async fn run(word: UserCommand, ctx: &CommandContext) -> Result<(), Problem>
         }
         UserCommand::SetRole { user, role, users, tags, role_tags } => {
             let path = format!("/api/v1/cluster/users/{}/role", escape(&user));
-            let mut request = json!({ "role": role, "users": users, "tags": tags });
-            // Older members refuse the field.
-            if !role_tags.is_empty() {
-                request["roleTags"] = role_tags.into();
-            }
+            let request = json!({ "role": role, "users": users, "tags": tags, "roleTags": role_tags });
             let WithWarnings { reply, warnings }: WithWarnings<OneUser> = ctx.client.post(&path, request).await?;
             ctx.output.warn(&warnings);
             ctx.output.show(&reply.user, || format!("{} has the role {}\n", reply.user.name, reply.user.role))

@@ -85,10 +85,7 @@ async fn compare(ctx: &CommandContext) -> Result<i32, Problem> {
         ));
     }
     if !silent.is_empty() {
-        ctx.output.notice(&format!(
-            "{} did not report in time: it is down, still catching up, or runs an older version",
-            silent.join(", ")
-        ));
+        ctx.output.notice(&format!("{} did not report in time: it is down, or still catching up", silent.join(", ")));
     }
     Ok(if wrong.is_empty() && lost.is_empty() { exit::FAILED } else { exit::INTEGRITY })
 }

@@ -87,7 +87,7 @@ pub async fn run(word: WebhookCommand, ctx: &CommandContext) -> Result<(), Probl
             })
         }
         WebhookCommand::Create { url, events, format, secret_file, language, tags, min_offline, min_severity } => {
-            // Older members refuse fields that they do not know, so unused ones are left out.
+            // What is left out gets the server's default.
             let mut request = json!({ "url": url, "events": events });
             for (name, value) in [
                 ("format", format.map(Value::from)),

@@ -1,34 +1,24 @@
-//! Commands and flags of released versions stay: scripts use them.
+//! The commands and flags of the previous release stay: scripts use them.
 
 use clap::Command;
-use cli::old_syntax::accept_old_syntax;
 
-/// Each command with its flags; `*` has those of every command. A release adds a file.
-const RELEASED: &[&str] = &[
-    include_str!("released/4bdd5f8.txt"),
-    include_str!("released/d730167.txt"),
-    include_str!("released/1043d04.txt"),
-    include_str!("released/0.3.0.txt"),
-];
+/// Each command that `--help` showed, with its flags.
+const RELEASED: &str = include_str!("released.txt");
 
 #[test]
 fn released_commands_and_flags_stay() {
     let mut program = cli::command();
     program.build();
     let mut missing = Vec::new();
-    for (common, commands) in RELEASED.iter().map(|text| text.split_once('\n').unwrap()) {
-        assert!(commands.lines().count() > 100, "the list is cut off");
-        for (path, flags) in commands.lines().map(|line| line.split_once(" :").unwrap()) {
-            let words = ["hsraft"].into_iter().chain(path.split(' ').filter(|word| *word != "hsraft"));
-            let words = accept_old_syntax(words.map(Into::into).collect());
-            let mut words = words.iter().skip(1);
-            let Some(command) = words.try_fold(&program, |command, word| command.find_subcommand(word)) else {
-                missing.push(path.to_owned());
-                continue;
-            };
-            let all = common.trim_start_matches("* :").split_whitespace().chain(flags.split_whitespace());
-            missing.extend(all.filter(|flag| !has(command, flag)).map(|flag| format!("{path} {flag}")));
-        }
+    assert!(RELEASED.lines().count() > 100, "the list is cut off");
+    for (path, flags) in RELEASED.lines().map(|line| line.split_once(" :").unwrap()) {
+        let Some(command) = path.split_whitespace().try_fold(&program, |command, word| command.find_subcommand(word))
+        else {
+            missing.push(path.to_owned());
+            continue;
+        };
+        missing
+            .extend(flags.split_whitespace().filter(|flag| !has(command, flag)).map(|flag| format!("{path} {flag}")));
     }
     assert!(missing.is_empty(), "scripts may use these: {missing:#?}");
 }

@@ -11,7 +11,7 @@ use api::{
 };
 use serde::Serialize;
 use serde_json::{Value, json};
-use state_machine::{Feature, ImportedRows as Rows, codes, counted};
+use state_machine::{ImportedRows as Rows, codes, counted};
 
 use crate::{merge, plan, repair::ConvertedDatabase};
 
@@ -60,37 +60,7 @@ pub async fn import_rows(
         let others = counted(others, "other node");
         outcome.warnings.push(format!("the cluster has {others}, whose access was not compared"));
     }
-    if target.feature_level < Feature::Origins.level() {
-        rows.pre_auth_keys.iter_mut().for_each(|key| key.origin = Default::default());
-        rows.api_keys.iter_mut().for_each(|key| key.origin = Default::default());
-        for node in &mut rows.nodes {
-            (node.origin, node.auto_approved, node.expiry_disabled) = Default::default();
-        }
-    }
-    for node in &mut rows.nodes {
-        if target.feature_level < Feature::TagsFromOneSource.level() {
-            // Raising the level records them.
-            node.claimed_tags.clear();
-        }
-        if target.feature_level < Feature::WithdrawnRoutes.level() && !node.withdrawn_routes.is_empty() {
-            node.withdrawn_routes.clear();
-            outcome.warnings.push(format!(
-                "autoApprovers will approve the pending routes of {}: this cannot be prevented at the cluster's \
-                 feature level",
-                node.given_name
-            ));
-        }
-    }
-    send(client, target, rows, repaired.policy.as_ref(), &mut outcome).await.map_err(|problem| {
-        if target.feature_level >= state_machine::Feature::HeadscaleTags.level()
-            || problem.code().number != state_machine::codes::INVALID.number
-        {
-            return problem;
-        }
-        let hint = "at its current feature level, the cluster accepts fewer tag names than Headscale; run hsraft \
-                    cluster upgrade finalize, then import again";
-        Problem::of(problem.code(), format!("{problem}; {hint}"))
-    })?;
+    send(client, target, rows, repaired.policy.as_ref(), &mut outcome).await?;
     Ok(outcome)
 }
 

@@ -7,9 +7,9 @@ use api::{
     problem::Problem,
     transfer::ImportTarget,
 };
-use policy::{Policy, PolicyEdition, PolicyUser, Tailnet, UnmatchedKind};
+use policy::{Policy, PolicyUser, Tailnet, UnmatchedKind};
 use serde::Serialize;
-use state_machine::{Feature, ImportedRows, Timestamp, codes, counted, policy_edition_at, policy_input};
+use state_machine::{ImportedRows, Timestamp, codes, counted, policy_input};
 
 use crate::{
     access::{self, AccessChange, Direction, source::SourceTailnet},
@@ -113,9 +113,6 @@ pub fn plan(database: HeadscaleDatabase, options: &ImportOptions) -> Result<Impo
             rewriter.rewrite(text).map_err(invalid)?;
             report.warnings.extend(rewriter.warnings);
             let policy = accepted(text, &tailnet, &mut report.warnings)?;
-            if let Some(target) = &options.target {
-                check_edition(&text.text, &tailnet, target.feature_level)?;
-            }
             report.policy_changes = std::mem::take(&mut text.notes);
             converted.policy = Some(text.text.clone());
             Some(policy)
@@ -241,23 +238,6 @@ fn accepted(text: &mut Converted, tailnet: &Tailnet, warnings: &mut Vec<String>)
 pub(crate) fn comment_out_tests(text: &mut Converted, reason: &str) -> Result<(), Problem> {
     let is_test = |section: &str| ["tests", "sshTests"].iter().any(|name| is_key(section, name));
     text.comment_out(|section, _| is_test(section).then(|| reason.to_owned())).map_err(invalid)
-}
-
-/// Below its newest feature level a cluster accepts only what an older edition accepts too.
-fn check_edition(text: &str, tailnet: &Tailnet, feature_level: u32) -> Result<(), Problem> {
-    // Members of older releases do not report their level, and have the second edition at most.
-    let level = if feature_level == 0 { Feature::SecondPolicyEdition.level() } else { feature_level };
-    let edition = policy_edition_at(level);
-    if edition == PolicyEdition::default() {
-        return Ok(());
-    }
-    Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(tailnet)).map_err(|why| {
-        let message = format!(
-            "nothing was imported, because the cluster rejects the policy at its feature level: {why}; run hsraft \
-             cluster upgrade finalize, then import again"
-        );
-        Problem::of(&codes::POLICY_REJECTED, message)
-    })
 }
 
 pub(crate) fn invalid(why: impl std::fmt::Display) -> Problem {

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use api::cluster::{History, HistoryEntry};
-use state_machine::{Feature, Incident, Severity, State, Timestamp, findings};
+use state_machine::{Incident, Severity, State, Timestamp, findings};
 
 /// Which entries to list.
 pub struct Filter<'a> {
@@ -49,7 +49,7 @@ pub fn list(state: &State, filter: &Filter<'_>, now: Timestamp) -> History {
         }
     };
     let entries = found[omitted..].iter().map(entry).collect();
-    History { entries, omitted: omitted as u64, is_recorded: state.has(Feature::HealthHistory) }
+    History { entries, omitted: omitted as u64, is_recorded: true }
 }
 
 fn overlaps(began: Timestamp, ended: Option<Timestamp>, time: &RangeInclusive<Timestamp>) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ipnet::IpNet;
 use policy::is_exit_route;
-use state_machine::{Feature, Finding, HostStatus, MessageLanguage, Node, NodeId, State, Timestamp, findings};
+use state_machine::{Finding, HostStatus, MessageLanguage, Node, NodeId, State, Timestamp, findings};
 use tailcfg::Omission;
 
 use crate::view::optional;
@@ -102,7 +102,7 @@ fn services<'a>(state: &'a State, node: &'a Node) -> impl Iterator<Item = Findin
 
 fn connector(state: &State, node: &Node) -> Option<Finding> {
     let (name, id) = (&node.given_name, node.id);
-    if !node.hostinfo.is_app_connector() || !state.has(Feature::AppConnectors) {
+    if !node.hostinfo.is_app_connector() {
         return None;
     }
     if !state.policy_in_force().is_some_and(|policy| policy.is_connector(&state.inventory_node(node))) {

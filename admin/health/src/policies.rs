@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use policy::{FailedTest, Policy, name_key};
-use state_machine::{Feature, Finding, NodeId, ServerName, State, UpgradeLoss, findings};
+use state_machine::{Finding, NodeId, ServerName, State, findings};
 
 use crate::view::optional;
 
@@ -52,34 +52,10 @@ pub fn failed_tests(state: &State) -> Vec<Finding> {
     findings::first_few(failed.into_iter().map(finding))
 }
 
-/// Earlier releases accept apps in a policy, and route nothing for them.
-pub fn inactive_connectors(policy: &Policy, state: &State) -> Option<Finding> {
-    (!policy.connector_apps().is_empty() && !state.has(Feature::AppConnectors)).then(findings::connectors_need_upgrade)
-}
-
-/// Who loses which access under this policy when the upgrade is finalized, a sentence each.
-pub fn losses(state: &State, policy: &Policy) -> Vec<String> {
-    let name = |id| state.user(id).map_or("", |user| user.name.as_str());
-    let sentence = |loss| match loss {
-        UpgradeLoss::Admin { user } => format!("{} loses the rules for autogroup:admin", name(user)),
-        UpgradeLoss::Name { user, name: shared, oldest } => {
-            format!("{} loses the rules for {shared}, which will match only {}", name(user), name(oldest))
-        }
-        UpgradeLoss::KeyTags { key, tags } => format!("pre-auth key {key} can no longer assign {}", tags.join(", ")),
-        UpgradeLoss::NodeTags { node, tags } => {
-            format!(
-                "node {node} keeps {} only until its next login, because its user is not a tag owner",
-                tags.join(", ")
-            )
-        }
-    };
-    state.upgrade_losses(policy).into_iter().map(sentence).collect()
-}
-
-/// The same in one line, for the status and for checks of a policy.
+/// Who loses which access under this policy when the upgrade is finalized: in one line, for the status and for checks of a policy.
 pub fn loss_warning(state: &State, policy: &Policy) -> Option<Finding> {
     const SHOWN: usize = 3;
-    let mut losses = losses(state, policy);
+    let mut losses = state.describe_upgrade_losses(policy);
     if losses.len() > SHOWN {
         losses[SHOWN] = format!("and {} more", losses.len() - SHOWN);
         losses.truncate(SHOWN + 1);

@@ -120,9 +120,6 @@ pub fn unserved_services(state: &State) -> impl Iterator<Item = Finding> {
 
 pub fn apps(state: &State) -> Vec<Finding> {
     let Some(policy) = state.policy_in_force().filter(|it| !it.connector_apps().is_empty()) else { return Vec::new() };
-    if let Some(inactive) = policies::inactive_connectors(policy, state) {
-        return vec![inactive];
-    }
     let nodes = state.nodes().values().filter(|node| node.hostinfo.is_app_connector() && !state.is_expired(node.id));
     let working = nodes.filter(|node| node.may_serve() && state.responds(node.id));
     let working: Vec<_> = working.filter_map(|node| state.in_inventory(node)).collect();

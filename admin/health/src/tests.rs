@@ -177,11 +177,8 @@ fn what_several_members_report_is_one_finding() {
     let (state, mut view) = cluster();
     view.own_report.findings = vec![findings::derp_map_failing("timed out")];
     report(&mut view).findings = vec![findings::derp_map_failing("timed out"), findings::member_crashing("hs3", 4, 1)];
-    view.seen.members.get_mut(&MemberId(3)).unwrap().report.as_mut().unwrap().plain_warnings =
-        vec!["not applied: x".into()];
     let status = status(&state, &view);
     assert_eq!(status.summary.outages[0], "fetching derp.urls is failing on hs1, hs3: timed out");
-    assert!(status.summary.warnings.contains(&"hs2: not applied: x".to_owned()));
     assert_eq!((status.verdict, &*status.findings[0].code), (ClusterVerdict::Degraded, "member_crashing"));
 }
 

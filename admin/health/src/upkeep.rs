@@ -84,10 +84,7 @@ fn worked_around(state: &State, id: MemberId, report: &HealthReport) -> Vec<Find
 fn reported(state: &State, view: &RaftView) -> impl Iterator<Item = Finding> {
     let mut reporters = BTreeMap::<Finding, BTreeSet<String>>::new();
     for (id, report) in view.reports() {
-        // A leader of 0.3.0 passes on only the fields that it knows.
-        let failing = report.failing_services.iter().map(|(service, why)| format!("{service} is failing: {why}"));
-        let older = failing.chain(report.plain_warnings.iter().cloned()).filter(|_| report.findings.is_empty());
-        for finding in report.findings.iter().cloned().chain(older.map(findings::reported_by_older_member)) {
+        for finding in report.findings.iter().cloned() {
             reporters.entry(finding).or_default().insert(name_of(state, id));
         }
     }

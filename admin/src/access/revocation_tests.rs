@@ -4,7 +4,7 @@ use std::sync::{Arc, atomic::Ordering};
 
 use axum::{body::Body, http::Request};
 use serde_json::{Value, json};
-use state_machine::{Command, Delegation, FEATURE_LEVEL, Role, State, UserId};
+use state_machine::{Command, Delegation, Role, State, UserId};
 use tower::ServiceExt;
 
 use super::sample::{Sample, credential};
@@ -15,21 +15,19 @@ const ADAM: UserId = UserId(2);
 /// Each way in which adam's key loses its rights: a member that has missed it, and the HTTP and gRPC status.
 async fn revocations() -> Vec<(Sample, Arc<State>, u16, &'static str)> {
     let mut cases = Vec::new();
-    for level in [7, FEATURE_LEVEL] {
-        let base = Sample::at_level(level).await;
-        let prefix = api::key_format::public_prefix(api::key_format::API, &base.keys["adam"]).to_owned();
-        // Recording the first use would heal the partition too early.
-        base.cluster.apply(Command::TouchApiKey { prefix: prefix.clone() }).unwrap();
-        for (command, http, grpc) in [
-            (Command::DeleteApiKey { prefix: prefix.clone() }, 401, "16"),
-            (Command::ExpireApiKey { prefix }, 401, "16"),
-            (Command::SuspendUser { user: ADAM }, 401, "16"),
-            (Command::SetUserRole { user: ADAM, role: Role::Auditor, delegation: Delegation::default() }, 403, "7"),
-        ] {
-            let sample = base.fork();
-            sample.cluster.apply(command).unwrap();
-            cases.push((sample, base.cluster.latest(), http, grpc));
-        }
+    let base = Sample::new().await;
+    let prefix = api::key_format::public_prefix(api::key_format::API, &base.keys["adam"]).to_owned();
+    // Recording the first use would heal the partition too early.
+    base.cluster.apply(Command::TouchApiKey { prefix: prefix.clone() }).unwrap();
+    for (command, http, grpc) in [
+        (Command::DeleteApiKey { prefix: prefix.clone() }, 401, "16"),
+        (Command::ExpireApiKey { prefix }, 401, "16"),
+        (Command::SuspendUser { user: ADAM }, 401, "16"),
+        (Command::SetUserRole { user: ADAM, role: Role::Auditor, delegation: Delegation::default() }, 403, "7"),
+    ] {
+        let sample = base.fork();
+        sample.cluster.apply(command).unwrap();
+        cases.push((sample, base.cluster.latest(), http, grpc));
     }
     cases
 }

@@ -60,9 +60,3 @@ async fn a_role_tag_with_rights_can_be_kept_but_not_assigned() {
         sample.done_by("dora", "DELETE", "/api/v1/node/10", json!({})).await;
     }
 }
-
-#[tokio::test]
-async fn role_tags_wait_for_the_end_of_an_upgrade() {
-    let (_, reply) = Sample::at_level(7).await.ask("", "POST", ROLE, delegation()).await;
-    assert!(reply.to_string().contains("upgrade"), "{reply}");
-}

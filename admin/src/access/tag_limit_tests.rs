@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use state_machine::{
-    ClientRegistration, Command, FEATURE_LEVEL, LoginId, PreAuthKey, RegisterMethod, UserId,
+    ClientRegistration, Command, LoginId, PreAuthKey, RegisterMethod, UserId,
     access::{Rights, authorize},
 };
 
@@ -11,35 +11,32 @@ use crate::backend::Backend;
 
 #[tokio::test]
 async fn a_client_with_tags_does_not_hand_out_the_tags_of_a_user() {
-    for level in [8, FEATURE_LEVEL] {
-        let sample = Sample::at_level(level).await;
-        let policy = r#"{"tagOwners": {"tag:stage": [], "tag:prod": ["mia@", "later@"], "tag:operator": []}}"#;
-        sample.done("PUT", "/api/v1/policy", json!({ "policy": policy })).await;
-        let scopes = ["auth_keys", "devices:core", "users"];
-        let client = json!({ "keyType": "client", "scopes": scopes, "tags": ["tag:operator"] });
-        let client = sample.done("POST", "/api/v2/tailnet/-/keys", client).await;
-        let (machine_key, node_key, id) =
-            (tailcfg::MachineKey([90; 32]), tailcfg::NodeKey([90; 32]), LoginId("a".into()));
-        let new = ClientRegistration { machine_key, node_key, ..ClientRegistration::default() };
-        sample.cluster.apply(Command::BeginLogin { client: new, id: id.clone() }).unwrap();
+    let sample = Sample::new().await;
+    let policy = r#"{"tagOwners": {"tag:stage": [], "tag:prod": ["mia@", "later@"], "tag:operator": []}}"#;
+    sample.done("PUT", "/api/v1/policy", json!({ "policy": policy })).await;
+    let scopes = ["auth_keys", "devices:core", "users"];
+    let client = json!({ "keyType": "client", "scopes": scopes, "tags": ["tag:operator"] });
+    let client = sample.done("POST", "/api/v2/tailnet/-/keys", client).await;
+    let (machine_key, node_key, id) = (tailcfg::MachineKey([90; 32]), tailcfg::NodeKey([90; 32]), LoginId("a".into()));
+    let new = ClientRegistration { machine_key, node_key, ..ClientRegistration::default() };
+    sample.cluster.apply(Command::BeginLogin { client: new, id: id.clone() }).unwrap();
 
-        let state = sample.cluster.latest();
-        let rights = Rights::of_key(&state, state.api_key_by_prefix(client["id"].as_str().unwrap()).unwrap()).unwrap();
-        let is_allowed = |command: &Command| authorize(&state, &rights, state.now(), command).is_ok();
-        let ways = |user: UserId, name: &str| {
-            let (display_name, email, profile_pic_url) = Default::default();
-            [
-                Command::CreatePreAuthKey { key: PreAuthKey { user: Some(user), ..PreAuthKey::default() } },
-                Command::FinishLogin { id: id.clone(), user, method: RegisterMethod::default(), expiry: None, seed: 0 },
-                Command::CreateUser { name: name.to_owned(), display_name, email, profile_pic_url },
-                Command::RenameUser { user: UserId(9), name: name.to_owned() },
-            ]
-        };
-        let [of_owner, of_other] =
-            [ways(UserId(7), "later"), ways(UserId(9), "other")].map(|it| it.each_ref().map(is_allowed));
-        assert_eq!(of_other[1..], [true; 3], "level {level}");
-        assert_eq!(of_owner, if level == 8 { of_other } else { [false; 4] }, "level {level}");
-    }
+    let state = sample.cluster.latest();
+    let rights = Rights::of_key(&state, state.api_key_by_prefix(client["id"].as_str().unwrap()).unwrap()).unwrap();
+    let is_allowed = |command: &Command| authorize(&state, &rights, state.now(), command).is_ok();
+    let ways = |user: UserId, name: &str| {
+        let (display_name, email, profile_pic_url) = Default::default();
+        [
+            Command::CreatePreAuthKey { key: PreAuthKey { user: Some(user), ..PreAuthKey::default() } },
+            Command::FinishLogin { id: id.clone(), user, method: RegisterMethod::default(), expiry: None, seed: 0 },
+            Command::CreateUser { name: name.to_owned(), display_name, email, profile_pic_url },
+            Command::RenameUser { user: UserId(9), name: name.to_owned() },
+        ]
+    };
+    let [of_owner, of_other] =
+        [ways(UserId(7), "later"), ways(UserId(9), "other")].map(|it| it.each_ref().map(is_allowed));
+    assert_eq!(of_other[1..], [true; 3]);
+    assert_eq!(of_owner, [false; 4]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -393,11 +393,6 @@ async fn upgrade_says_who_loses_what() {
     let policy =
         r#"{"acls": [{"action": "accept", "src": ["autogroup:admin", "shared@example.com"], "dst": ["*:*"]}]}"#;
     sample.done("PUT", "/api/v1/policy", json!({ "policy": policy })).await;
-    let warned = async |method: &str, path: &str| {
-        let reply = sample.done(method, &format!("/api/v1/{path}"), json!({ "policy": policy })).await;
-        reply.to_string().contains("adam loses the rules for autogroup:admin")
-    };
-    assert!(warned("GET", "cluster/status").await && warned("POST", "policy/check").await);
     assert_eq!(
         sample.done("GET", "/api/v1/cluster/upgrade", json!({})).await["losses"],
         json!([
@@ -406,7 +401,6 @@ async fn upgrade_says_who_loses_what() {
             "guest loses the rules for shared@example.com, which will match only olga",
         ])
     );
-    assert_eq!(sample.ask("", "POST", "/api/v1/cluster/users/adam/suspend", json!({})).await.1["hsr"], "HSR-1201");
 
     let member = (**sample.cluster.latest().members().values().next().unwrap()).clone();
     let member = state_machine::Member { feature_level: state_machine::FEATURE_LEVEL, ..member };
@@ -414,7 +408,6 @@ async fn upgrade_says_who_loses_what() {
     sample.done("POST", "/api/v1/cluster/upgrade/finalize", json!({ "now": true, "admins": ["adam", "olga"] })).await;
     let roles: Vec<_> = sample.cluster.latest().users().values().map(|user| user.role.name()).collect();
     assert_eq!(roles, ["owner", "admin", "member"]);
-    assert!(!warned("GET", "cluster/status").await);
     let checked = sample.done("POST", "/api/v1/policy/check", json!({ "policy": policy })).await;
     assert!(checked["warnings"].to_string().contains("matches only the oldest"), "{checked}");
 }

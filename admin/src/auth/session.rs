@@ -43,8 +43,8 @@ pub fn caller_name(key: &ApiKey, from: Option<IpAddr>) -> String {
 }
 
 /// The value of `Set-Cookie` that signs a browser in with this key.
-pub fn cookie_for(keys: &crate::token_keys::TokenKeys, state: &State, key: &ApiKey, now: Timestamp) -> String {
-    cookie_line(state, &token(&keys.signing(state), key, now.after(LIFE)))
+pub fn cookie_for(token_key: &[u8; 32], state: &State, key: &ApiKey, now: Timestamp) -> String {
+    cookie_line(state, &token(token_key, key, now.after(LIFE)))
 }
 
 /// Whether anybody can sign in through the login provider. `by_file` counts until the cluster has its own rules.
@@ -78,7 +78,7 @@ pub(crate) async fn key_of(api: &Api, text: &str, from: Option<IpAddr>) -> Optio
     let claims: Claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()?;
     let key = auth::key_by_prefix(api, &claims.k, from).await?;
     let mac = URL_SAFE_NO_PAD.decode(mac).ok()?;
-    api.accepted_keys().find(|token_key| hmac::verify(&hmac_key(token_key), &signed(encoded, &key), &mac).is_ok())?;
+    hmac::verify(&hmac_key(&api.signing_key()), &signed(encoded, &key), &mac).ok()?;
     let now = api.now();
     let is_over = Timestamp(claims.e) <= now || key.expiration.is_some_and(|expiration| expiration <= now);
     (!is_over).then_some(key)

@@ -159,7 +159,7 @@ pub(crate) async fn set_draining(
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct RemoveMemberQuery {
     /// Remove the member even if the remaining members would have no quorum.
-    risk_quorum: bool,
+    pub(super) risk_quorum: bool,
 }
 
 /// `DELETE /cluster/members/{id}`: for ever; the id never comes back.

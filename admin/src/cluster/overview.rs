@@ -6,7 +6,7 @@ use api::types::Time;
 use axum::Json as Reply;
 use schemars::JsonSchema;
 use serde::Serialize;
-use state_machine::{Feature, OnlineCounts, Timestamp};
+use state_machine::{OnlineCounts, Timestamp};
 
 use crate::{
     context::Api,
@@ -29,8 +29,8 @@ pub(crate) struct Overview {
     has_invitations: bool,
     /// API keys and OAuth clients that expire within 14 days, without sessions and invitations.
     expiring_keys: usize,
-    /// The periods of the last seven days in which the number of online nodes has changed. Null below feature level 9.
-    online: Option<Vec<OnlinePeriod>>,
+    /// The periods of the last seven days in which the number of online nodes has changed.
+    online: Vec<OnlinePeriod>,
     period_secs: u64,
 }
 
@@ -58,7 +58,7 @@ pub(crate) async fn show(Shared(api): Shared<Api>, query: Query) -> Result<Reply
         expiring_keys: of_programs
             .filter(|key| !key.is_expired(now) && key.is_expired(now.after(EXPIRES_SOON)))
             .count(),
-        online: state.has(Feature::OnlineHistory).then(|| state.online_history().map(period).collect()),
+        online: state.online_history().map(period).collect(),
         period_secs: OnlineCounts::PERIOD_MS / 1_000,
     }))
 }

@@ -2,10 +2,10 @@
 
 use api::cluster::{MemberVersion, UpgradeStatus};
 use axum::{Extension, Json as Reply};
-use health::{RaftView, policies::losses};
+use health::RaftView;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, Delegation, FEATURE_LEVEL, MemberState, Role, State};
+use state_machine::{Command, FEATURE_LEVEL, MemberState, State, UserId};
 
 use crate::{
     caller::Caller,
@@ -37,8 +37,9 @@ pub fn view(state: &State, raft_view: &RaftView) -> UpgradeStatus {
         common_level: common,
         common_for_secs: able.map_or(0, |(_, since)| since.as_secs()),
         can_finalize: common.is_some_and(|common| common > level),
-        losses: state.policy_in_force().map(|policy| losses(state, policy)).unwrap_or_default(),
+        losses: state.policy_in_force().map(|policy| state.describe_upgrade_losses(policy)).unwrap_or_default(),
         members: programs.collect(),
+        waiting_for: None,
     }
 }
 
@@ -57,6 +58,13 @@ pub(crate) struct FinalizeRequest {
     admins: Vec<String>,
 }
 
+impl FinalizeRequest {
+    /// Fails for an unknown user, so it is asked before the level is raised.
+    pub(super) fn admins_in(&self, state: &State) -> Result<Vec<UserId>, ApiError> {
+        self.admins.iter().map(|name| Ok(users::find(state, name)?.id)).collect()
+    }
+}
+
 /// `POST /cluster/upgrade/finalize`: enables the features that every member supports. The leader asks all members
 /// first.
 pub(crate) async fn finalize(
@@ -65,19 +73,15 @@ pub(crate) async fn finalize(
     Json(request): StrictJson<FinalizeRequest>,
 ) -> Result<Reply<UpgradeStatus>, ApiError> {
     let state = api.current().await?;
-    let admins = request.admins.iter().map(|name| Ok(users::find(&state, name)?.id));
-    let admins = admins.collect::<Result<Vec<_>, ApiError>>()?;
+    let admins = request.admins_in(&state)?;
     let raft_view = api.backend.raft_view();
     let level = raft_view.seen.able.map_or(FEATURE_LEVEL, |(common, _)| common).max(state.feature_level());
     if level > state.feature_level() || raft_view.seen.able.is_none() {
         tracing::info!(by = caller.by, level, now = request.now, "raising the feature level");
         api.propose(&caller, Command::RaiseFeatureLevel { level, at_once: request.now }).await?;
     }
-    for user in admins {
-        if api.backend.latest().user(user).is_some_and(|user| user.role != Role::Owner) {
-            api.propose(&caller, Command::SetUserRole { user, role: Role::Admin, delegation: Delegation::default() })
-                .await?;
-        }
+    for command in api.backend.latest().commands_to_appoint(&admins) {
+        api.propose(&caller, command).await?;
     }
     Ok(Reply(view(&api.backend.latest(), &api.backend.raft_view())))
 }

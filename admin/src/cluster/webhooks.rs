@@ -13,9 +13,7 @@ use api::{
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{
-    Command, Feature, MessageLanguage, NodeEventKind, Refusal, Severity, State, Webhook, WebhookFormat, codes,
-};
+use state_machine::{Command, MessageLanguage, NodeEventKind, Severity, State, Webhook, WebhookFormat, codes};
 
 use crate::{
     caller::Caller,
@@ -78,7 +76,7 @@ pub(crate) async fn create(
     Json(request): StrictJson<CreateWebhookRequest>,
 ) -> Result<Reply<NewWebhook>, ApiError> {
     let format = choose_format(&parse_url(&request.url)?, request.format)?;
-    let events = expand_events(request.events, &*api.current().await?)?;
+    let events = expand_events(request.events);
     let id = new_id(&api, &caller);
     let secret = match request.secret {
         Some(secret) => check_chat_secret(format, secret)?,
@@ -173,24 +171,14 @@ fn choose_format(url: &url::Url, format: Option<WebhookFormat>) -> Result<Webhoo
 }
 
 /// Replaces `all` and `default` by the names they stand for today, so that an upgrade changes no subscription.
-fn expand_events(mut events: BTreeSet<String>, state: &State) -> Result<BTreeSet<String>, ApiError> {
-    let all = Webhook::all_events();
+fn expand_events(mut events: BTreeSet<String>) -> BTreeSet<String> {
     if events.remove("all") {
-        let level = state.feature_level().max(Feature::WebhookAlerts.level());
-        events.extend(all.iter().filter(|event| Webhook::level_of(event) <= level).map(|event| (*event).to_owned()));
+        events.extend(Webhook::all_events().into_iter().map(str::to_owned));
     }
     if events.remove("default") && !events.is_empty() {
         events.extend(Webhook::DEFAULT_EVENTS.map(str::to_owned));
     }
-    check_level(&events, state).map(|()| events)
-}
-
-fn check_level(events: &BTreeSet<String>, state: &State) -> Result<(), ApiError> {
-    let needs = Webhook::subscriptions().filter(|event| events.contains(*event)).map(Webhook::level_of).max();
-    match needs.filter(|needs| *needs > state.feature_level()) {
-        Some(needs) => Err(Refusal::LevelTooLow { needs, at: state.feature_level() }.into()),
-        None => Ok(()),
-    }
+    events
 }
 
 /// A filter that cannot take effect would leave somebody waiting for an alert.
@@ -247,13 +235,10 @@ mod tests {
     }
 
     #[test]
-    fn newer_events_wait_for_the_upgrade() {
-        let expand = |event: &str| expand_events([event.to_owned()].into(), &State::default());
-        assert_eq!(expand("default").ok(), Some(BTreeSet::new()));
-        assert!(expand("nodeCreated").is_ok());
-        for event in ["nodeOffline", "userSuspended", "all"] {
-            assert_eq!(expand(event).unwrap_err().hsr().number, codes::LEVEL_TOO_LOW.number, "{event}");
-        }
+    fn default_and_all_stand_for_their_events() {
+        let expand = |event: &str| expand_events([event.to_owned()].into());
+        assert_eq!(expand("default"), BTreeSet::new());
+        assert!(["nodeOffline", "userRestored", "nodeSigned"].iter().all(|event| expand("all").contains(*event)));
     }
 
     #[test]

@@ -88,15 +88,13 @@ async fn apply_remembers_an_idempotency_key_and_its_body_for_ten_minutes() {
 
 #[tokio::test]
 async fn a_conditional_write_does_not_overwrite_another() {
-    for level in [7, state_machine::FEATURE_LEVEL] {
-        let sample = Sample::at_level(level).await;
-        let put = async |header, comment| {
-            with_header(&sample, header, "PUT", "v2/tailnet/-/services/svc:web", &json!({ "comment": comment })).await.0
-        };
-        assert_eq!([put(("if-none-match", "*"), "a").await, put(("if-none-match", "*"), "b").await], [200, 412]);
-        let etag = format!("W/\"{}\"", sample.cluster.latest().service_version("svc:web"));
-        assert_eq!([put(("if-match", &etag), "c").await, put(("if-match", &etag), "d").await], [200, 412]);
-        assert_eq!(put(("if-match", "no ETag"), "e").await, 400);
-        assert_eq!(sample.cluster.latest().service("svc:web").unwrap().comment, "c");
-    }
+    let sample = Sample::new().await;
+    let put = async |header, comment| {
+        with_header(&sample, header, "PUT", "v2/tailnet/-/services/svc:web", &json!({ "comment": comment })).await.0
+    };
+    assert_eq!([put(("if-none-match", "*"), "a").await, put(("if-none-match", "*"), "b").await], [200, 412]);
+    let etag = format!("W/\"{}\"", sample.cluster.latest().service_version("svc:web"));
+    assert_eq!([put(("if-match", &etag), "c").await, put(("if-match", &etag), "d").await], [200, 412]);
+    assert_eq!(put(("if-match", "no ETag"), "e").await, 400);
+    assert_eq!(sample.cluster.latest().service("svc:web").unwrap().comment, "c");
 }

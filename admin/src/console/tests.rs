@@ -421,7 +421,6 @@ async fn logins_wait_and_routes_have_a_successor() {
         ..ClientRegistration::default()
     };
     let begin = Command::BeginLogin { client, id: LoginId("x".repeat(24)) };
-    assert_eq!(begin.feature_level(), 7, "an older program would not store the address");
     local.cluster.apply(begin).unwrap();
     let logins = local.get("/api/v1/cluster/logins").await;
     assert_eq!(logins["logins"][0]["sourceAddress"], "203.0.113.9");

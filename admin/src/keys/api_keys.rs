@@ -10,7 +10,7 @@ use api::{
 use axum::{Extension, Json as Reply, http::HeaderMap};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{ApiKeyId, ApiKeyRole, Command, Feature, State, Timestamp};
+use state_machine::{ApiKeyId, ApiKeyRole, Command, State, Timestamp};
 
 use super::new_keys;
 use crate::{
@@ -176,11 +176,9 @@ pub(super) async fn end(
     prefix: &str,
     command: Command,
 ) -> Result<Reply<WithWarnings<Empty>>, ApiError> {
-    let before = api.current().await?;
-    let id = before.api_key_by_prefix(prefix).map(|key| key.id);
+    let id = api.current().await?.api_key_by_prefix(prefix).map(|key| key.id);
     api.propose(caller, command).await?;
-    // Where origins are derived, that needs the key itself.
-    let state = if before.has(Feature::Origins) { api.written() } else { before }.with_origins();
+    let state = api.written();
     let warnings =
         remaining_keys::all_from(&state, "this key", |origin| id.is_some_and(|id| origin.api_keys.contains(&id)));
     Ok(Reply(WithWarnings { reply: Empty {}, warnings }))

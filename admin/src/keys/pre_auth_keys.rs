@@ -12,7 +12,7 @@ use axum::{
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use state_machine::{Command, Feature, ObjectKind, PreAuthKeyId, Refusal, State, Timestamp, access::Scope};
+use state_machine::{Command, ObjectKind, PreAuthKeyId, Refusal, State, Timestamp, access::Scope};
 
 use super::new_keys;
 use crate::{
@@ -118,9 +118,6 @@ pub(crate) async fn create(
     }
     if request.expiration.is_some_and(|expiration| expiration <= api.now()) {
         return Err(ApiError::invalid("the expiration is in the past"));
-    }
-    if request.preauthorized == Some(false) && !state.has(Feature::KeyCreators) {
-        return Err(ApiError::invalid("preauthorized: false is supported only after hsraft cluster upgrade finalize"));
     }
     if request.preauthorized == Some(true) {
         check_may_preauthorize(&caller, user)?;

@@ -13,7 +13,7 @@ use api::{
 use axum::{Extension, Json as Reply, http::HeaderMap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Federation, PreAuthKey, State, Timestamp, access::Scope};
+use state_machine::{ApiKey, ApiKeyRole, Command, Federation, PreAuthKey, State, Timestamp, access::Scope};
 
 use super::{api_keys, appended_attributes::AppendedAttributes, new_keys, pre_auth_keys};
 use crate::{
@@ -116,7 +116,7 @@ struct Create {
     tags: BTreeSet<String>,
 }
 
-/// The requested lifetime of a key. Below feature level 9, the creation is stamped after the expiry was computed, so the
+/// The requested lifetime of a key. Earlier releases stamped the creation after the expiry was computed, so the
 /// difference is slightly shorter; programs that compare it with their request would create the key again.
 fn life_secs(span: Duration) -> u64 {
     let millis = u64::try_from(span.as_millis()).unwrap_or(u64::MAX - MOMENT_MS);
@@ -433,7 +433,7 @@ async fn create_auth(
         user,
         reusable: create.reusable,
         ephemeral: attributes.ephemeral.unwrap_or(create.ephemeral),
-        not_preauthorized: !preauthorized && api.backend.latest().has(Feature::KeysWithoutPreauthorization),
+        not_preauthorized: !preauthorized,
         tags,
         created_at: now,
         expiration: Some(now.after(requested.unwrap_or(Duration::from_secs(limit.unwrap_or(LIFE_SECS))))),

@@ -94,15 +94,3 @@ async fn a_signature_is_reported_when_it_is_long_or_cannot_be_renewed() {
     sample.cluster.apply(Command::SignNode { node: NodeId(1), signature }).unwrap();
     assert_eq!([problem(3), problem(7)], [Some(LockProblem::LongSignature), Some(LockProblem::CannotRenew)]);
 }
-
-#[tokio::test]
-async fn all_webhook_events_include_those_of_the_lock_only_from_its_level() {
-    for level in [7, 8] {
-        let request = json!({ "url": "https://hooks.example.com", "events": ["all"] });
-        let sample = Sample::at_level(level).await;
-        let reply = sample.done("POST", "/api/v1/cluster/webhooks", request).await;
-        let webhook = sample.cluster.latest().webhooks()[reply["id"].as_str().unwrap()].clone();
-        assert!(webhook.events.contains("userRestored"));
-        assert_eq!(webhook.events.contains("nodeSigned"), level == 8);
-    }
-}

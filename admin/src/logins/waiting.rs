@@ -34,8 +34,7 @@ pub(crate) struct WaitingLogin {
     hostname: String,
     os: String,
     client_version: String,
-    /// The source address of the request, or the proxy's address if the proxy is not in `trusted_proxies`. Null below
-    /// feature level 7.
+    /// The source address of the request, or the proxy's address if the proxy is not in `trusted_proxies`.
     source_address: Option<IpAddr>,
     /// The requested tags.
     tags: BTreeSet<String>,

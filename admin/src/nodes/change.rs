@@ -3,7 +3,7 @@
 //! Each node is a command of its own, so that one which is refused keeps no other from changing. It says what to add
 //! and to remove, so that concurrent changes of one node all hold.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use api::types::{Moment, parse_moment};
 use axum::{Extension, Json as Reply};
@@ -11,7 +11,6 @@ use futures::{FutureExt, StreamExt, future::BoxFuture, stream};
 use ipnet::IpNet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use serde_json::Value;
 use state_machine::{
     Command, CommandResult, Node, NodeId, ObjectKind, Outcome, Refusal, RequestId, State, Timestamp, UserId, access,
 };
@@ -222,18 +221,6 @@ impl PlannedChange {
             PlannedChange::Delete => (Command::DeleteNode { node: id }, before),
         }
     }
-
-    /// What it changes, as the audit log calls it.
-    fn field(&self) -> &'static str {
-        match self {
-            PlannedChange::Tags(_) => "tags",
-            PlannedChange::User(_) => "user",
-            PlannedChange::Routes { .. } => "approved_routes",
-            PlannedChange::Expiry(_) => "expires",
-            PlannedChange::Approved(_) => "waits_for_approval",
-            PlannedChange::Delete => "name",
-        }
-    }
 }
 
 impl NodeBefore {
@@ -272,13 +259,9 @@ pub(crate) async fn change(
             let change = PlannedChange::of(&api, &before, change)?;
             let known = request.nodes.iter().filter_map(|id| nodes::find(&before, id).ok());
             authorize_all(&api, &caller, known.map(|node| change.command(node).0))?;
-            let earlier = earlier_tries(&caller, &before, &request.nodes, change.field());
             let (api, caller, change) = (&api, &caller, &change);
-            let changes: Vec<BoxFuture<'_, _>> = request
-                .nodes
-                .iter()
-                .map(|id| change_one(api, caller, &before, id, change, earlier.get(id)).boxed())
-                .collect();
+            let changes: Vec<BoxFuture<'_, _>> =
+                request.nodes.iter().map(|id| change_one(api, caller, &before, id, change).boxed()).collect();
             stream::iter(changes).buffered(AT_ONCE).collect().await
         }
         None if !request.restore.is_empty() && request.nodes.is_empty() => {
@@ -326,11 +309,9 @@ async fn change_one(
     seen: &State,
     id: &str,
     change: &PlannedChange,
-    earlier: Option<&Value>,
 ) -> Result<NodeResult, ApiError> {
     let node = match nodes::find(seen, id) {
         Ok(node) => node,
-        Err(_) if earlier.is_some() => return Ok(NodeResult::Changed(None)),
         // Somebody else was faster.
         Err(_) if matches!(change, PlannedChange::Delete) && !caller.rights.is_limited() => {
             return Ok(NodeResult::Unchanged);
@@ -350,9 +331,6 @@ async fn change_one(
         && latest.after_command(command_id).node(old.id).is_some_and(|new| has_lost(new))
     {
         was.approved_routes = Some(old.approved_routes.clone());
-    }
-    if let Some(fields) = earlier {
-        was.take_from(fields);
     }
     match answer {
         Ok(Outcome::Unchanged) => Ok(NodeResult::Unchanged),
@@ -389,56 +367,5 @@ async fn propose(api: &Api, caller: &Caller, id: RequestId, command: Command) ->
             Err(refusal.into())
         }
         answer => Ok(answer),
-    }
-}
-
-/// When a request comes again, what its first try has changed, by node. Below feature level 8 only the audit log has the
-/// fields as they were.
-fn earlier_tries(caller: &Caller, state: &State, nodes: &[String], field: &str) -> BTreeMap<String, Value> {
-    let Some(request) = &caller.request else { return BTreeMap::new() };
-    let was_applied = |id: &&String| {
-        state.answer_to(request.named(id)).is_some_and(Result::is_ok) && state.node_before(request.named(id)).is_none()
-    };
-    let mut wanted: BTreeSet<&str> = nodes.iter().filter(was_applied).map(String::as_str).collect();
-    let mut found = BTreeMap::new();
-    for row in state.audit_log().values().rev() {
-        if wanted.is_empty() {
-            break;
-        }
-        let record: Value = serde_json::from_str(&row.text).unwrap_or_default();
-        if record["by"] != caller.name() {
-            continue;
-        }
-        for change in record["changes"].as_array().into_iter().flatten() {
-            let id = change["id"].as_str().unwrap_or_default();
-            if change["object"] == "node" && change["before"].get(field).is_some() && wanted.remove(id) {
-                found.insert(id.to_owned(), change["before"].clone());
-            }
-        }
-    }
-    found
-}
-
-impl NodeBefore {
-    /// Replaces what is known by the fields of a record of the audit log.
-    fn take_from(&mut self, fields: &Value) {
-        let texts = |name: &str| -> Vec<&str> {
-            fields[name].as_array().into_iter().flatten().filter_map(Value::as_str).collect()
-        };
-        if let Some(tags) = &mut self.tags {
-            *tags = texts("tags").into_iter().map(Into::into).collect();
-        }
-        if let Some(user) = &mut self.user {
-            *user = fields["user"].as_str().unwrap_or(user).to_owned();
-        }
-        if let Some(routes) = &mut self.approved_routes {
-            *routes = texts("approved_routes").into_iter().filter_map(|route| route.parse().ok()).collect();
-        }
-        if let Some(Expiry(expiry)) = &mut self.expiry {
-            *expiry = fields["expires"].as_str().and_then(Timestamp::parse);
-        }
-        if let Some(approved) = &mut self.approved {
-            *approved = fields["waits_for_approval"] != true;
-        }
     }
 }

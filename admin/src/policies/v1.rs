@@ -1,6 +1,6 @@
 //! `/api/v1/policy`: the current policy and its earlier versions.
 
-use ::policy::{ParsedPolicy, PolicyEdition, budget::PolicySize};
+use ::policy::{ParsedPolicy, budget::PolicySize};
 use api::{
     Empty,
     types::{Policy, PolicyHistory, PolicyVersion, WithWarnings},
@@ -113,8 +113,6 @@ const ALLOW_ALL: &str = r#"{"acls": [{"action": "accept", "src": ["*"], "dst": [
 
 /// Texts that mean nothing, and those whose own tests fail in this tailnet, do not enter the log; it would refuse them
 /// too. The first words are Headscale's; consoles look for them.
-///
-/// Until an upgrade is finished the log judges as the older program did; then both have to agree.
 pub(crate) fn judge(text: &str, state: &State) -> Result<ParsedPolicy, ApiError> {
     judge_with_size(text, state).map(|(parsed, _)| parsed)
 }
@@ -131,13 +129,6 @@ pub(crate) fn judge_with_size(text: &str, state: &State) -> Result<(ParsedPolicy
     let size = parsed.policy.check_size(tailnet.clone()).map_err(|error| rejected(&error))?;
     let names = |id| state.node(state_machine::NodeId(id)).map(|node| node.given_name.clone());
     parsed.policy.check_edit(state.policy_before_edit(), &tailnet, Some(&names)).map_err(|error| rejected(&error))?;
-    let edition = state.policy_edition();
-    if edition < PolicyEdition::default() {
-        let taken = ::policy::Policy::parse_as(edition, text).and_then(|parsed| parsed.policy.check(&tailnet));
-        taken.map_err(|error| {
-            ApiError::invalid(format!("{error}; it becomes valid after hsraft cluster upgrade finalize"))
-        })?;
-    }
     Ok((parsed, size))
 }
 

@@ -1,12 +1,10 @@
 //! Requests as Tailscale's Go library, Kubernetes operator and Terraform provider send them.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
 use state_machine::{Command, MemberId, NodeId, PresenceChange, SessionId};
 
 use super::with_changed_hosts;
-use crate::{access::sample::Sample, backend::Backend, fake_cluster::FakeCluster};
+use crate::{access::sample::Sample, backend::Backend};
 
 const LIST: &str = "/api/v2/tailnet/-/vip-services";
 const WEB: &str = "/api/v2/tailnet/-/vip-services/svc:web";
@@ -201,19 +199,6 @@ async fn the_event_stream_names_services_whose_hosts_changed() {
     assert_eq!(changed_by(&|| connect(&sample, [11])), ["svc:web"]);
     assert_eq!(changed_by(&|| connect(&sample, [1])), [""; 0]);
     assert_eq!(changed_by(&|| offer(&["svc:web=tcp:80"])), ["svc:undefined"]);
-}
-
-#[tokio::test]
-async fn before_the_upgrade_is_finalized_every_route_says_so() {
-    let sample = Sample::of(FakeCluster::at_level(6), BTreeMap::new());
-    assert_eq!(get(&sample, LIST).await, json!({ "vipServices": [] }));
-    let mut messages = vec![get(&sample, "/api/v1/service").await["warnings"].to_string()];
-    for (method, path, status) in
-        [("GET", WEB, 404), ("PUT", WEB, 409), ("DELETE", WEB, 409), ("POST", "/api/v1/service/svc:web/rebalance", 409)]
-    {
-        messages.push(refusal(&sample, "", method, path, json!({}), status).await);
-    }
-    assert!(messages.iter().all(|message| message.contains("hsraft cluster upgrade finalize")), "{messages:#?}");
 }
 
 #[tokio::test]

@@ -12,7 +12,6 @@ use state_machine::{Command, Service, State};
 use super::{
     addresses, find,
     hosts::{self, ViewerCounts},
-    unavailable,
 };
 use crate::{
     caller::Caller,
@@ -29,9 +28,8 @@ pub(super) async fn list(
     let state = api.read(&query).await?;
     let viewers = ViewerCounts::of(&state, None).await;
     let services = state.services().values().map(|service| view(&state, service, &viewers)).collect();
-    let warnings = unavailable(&state).map(|why| format!("services cannot be defined yet: {why}"));
     let reply = ServiceOverview { services, offers: undefined_offers(&state) };
-    Ok(Reply(WithWarnings { reply, warnings: warnings.into_iter().collect() }))
+    Ok(Reply(WithWarnings { reply, warnings: Vec::new() }))
 }
 
 /// `GET /service/{name}`.

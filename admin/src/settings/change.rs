@@ -7,7 +7,7 @@ use axum::{Extension, Json as Reply};
 use ring::hmac;
 use state_machine::{Command, Role, Settings, State, StoredOption};
 
-use super::{effects, v1::require_history, values};
+use super::{effects, values};
 use crate::{
     backend::BackendError,
     caller::Caller,
@@ -61,7 +61,7 @@ pub async fn set(
     Json(request): StrictJson<SetSettingsRequest>,
 ) -> Result<Reply<SettingsReport>, ApiError> {
     let options = new_options(&api, &request.values);
-    let is_proved = api.accepted_keys().any(|key| proof(&key, &caller, &request.values) == request.proof);
+    let is_proved = proof(&api.signing_key(), &caller, &request.values) == request.proof;
     let how = How { is_dry_run: request.dry_run, is_forced: request.force, is_proved };
     replace(&api, &caller, how, |state| with_values(&api, state.settings(), &request.values, &options)).await.map(Reply)
 }
@@ -72,7 +72,6 @@ pub async fn roll_back(
     Json(request): StrictJson<RollBackSettingsRequest>,
 ) -> Result<Reply<SettingsReport>, ApiError> {
     let state = api.current().await?;
-    require_history(&state)?;
     let to = request.to.unwrap_or(state.settings_version() - 1);
     let earlier = state.settings_history().find(|(version, ..)| version.number - 1 == to).map(|(_, before, _)| before);
     let earlier = earlier.ok_or_else(|| {

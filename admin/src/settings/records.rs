@@ -76,8 +76,7 @@ pub(crate) async fn edit(
     // Older versions stored names from a configuration file as written, so these are not validated.
     let remove = request.remove.iter().map(|old| old.named(old.name.trim().to_owned())).collect::<Result<_, _>>()?;
     let command = Command::EditDnsRecords { add, remove };
-    // Below feature level 8 it replaces all settings.
-    api.propose_computed(&caller, |_| Ok((command.clone(), None))).await?;
+    api.propose(&caller, command).await?;
     Ok(reply(api.written().settings()))
 }
 

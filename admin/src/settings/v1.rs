@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::settings::*;
 use axum::Json as Reply;
 use serde_json::Value;
-use state_machine::{Feature, Refusal, Settings, State, Timestamp};
+use state_machine::{Settings, State, Timestamp};
 
 use super::values::{self, SETTINGS};
 use crate::{
@@ -52,7 +52,6 @@ fn origins(state: &State) -> BTreeMap<String, (String, Option<Timestamp>)> {
 
 pub async fn history(Shared(api): Shared<Api>, query: Query) -> Result<Reply<SettingsHistory>, ApiError> {
     let state = api.read(&query).await?;
-    require_history(&state)?;
     let mut versions = Vec::new();
     let mut after = values::all_entries(state.settings());
     for (version, before, _) in state.settings_history() {
@@ -62,11 +61,6 @@ pub async fn history(Shared(api): Shared<Api>, query: Query) -> Result<Reply<Set
         after = before;
     }
     Ok(Reply(SettingsHistory { versions }))
-}
-
-pub(super) fn require_history(state: &State) -> Result<(), Refusal> {
-    let (needs, at) = (Feature::SettingsHistory.level(), state.feature_level());
-    if at < needs { Err(Refusal::LevelTooLow { needs, at }) } else { Ok(()) }
 }
 
 pub async fn reload(

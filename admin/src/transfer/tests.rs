@@ -285,23 +285,18 @@ async fn the_credentials_and_nodes_of_0_30_are_taken_over() {
     make_0_30(&path);
     let converted = plan::plan(read::file(&path).unwrap(), &plan::ImportOptions::default()).unwrap().converted;
     assert_eq!(converted.unknown, [""; 0]);
-    for cluster in [FakeCluster::new(), FakeCluster::at_level(7)] {
-        take_over(&cluster, &converted).await;
-        assert_eq!(take_over(&cluster, &converted).await, 0);
-        for (letter, expected) in [("d", 200), ("e", 200), ("f", 401), ("2", 401)] {
-            assert_eq!(
-                status(&cluster, &format!("hskey-api-{}-{SECRET}", letter.repeat(12))).await,
-                expected,
-                "{letter}"
-            );
-        }
-        let form = format!("client_id=111111111111&client_secret=hskey-client-111111111111-{SECRET}");
-        let request = Request::post("/api/v2/oauth/token").body(Body::from(form)).unwrap();
-        let token = cluster.router(false).oneshot(request).await.unwrap().into_body().collect().await.unwrap();
-        assert_eq!(serde_json::from_slice::<serde_json::Value>(&token.to_bytes()).unwrap()["scope"], "users:read");
-        let hashes = Vec::from_iter(cluster.latest().pre_auth_keys().values().map(|key| key.secret_sha256));
-        assert_eq!(hashes, [SECRET, OLD_AUTH_KEY].map(key_format::hash));
+    let cluster = FakeCluster::new();
+    take_over(&cluster, &converted).await;
+    assert_eq!(take_over(&cluster, &converted).await, 0);
+    for (letter, expected) in [("d", 200), ("e", 200), ("f", 401), ("2", 401)] {
+        assert_eq!(status(&cluster, &format!("hskey-api-{}-{SECRET}", letter.repeat(12))).await, expected, "{letter}");
     }
+    let form = format!("client_id=111111111111&client_secret=hskey-client-111111111111-{SECRET}");
+    let request = Request::post("/api/v2/oauth/token").body(Body::from(form)).unwrap();
+    let token = cluster.router(false).oneshot(request).await.unwrap().into_body().collect().await.unwrap();
+    assert_eq!(serde_json::from_slice::<serde_json::Value>(&token.to_bytes()).unwrap()["scope"], "users:read");
+    let hashes = Vec::from_iter(cluster.latest().pre_auth_keys().values().map(|key| key.secret_sha256));
+    assert_eq!(hashes, [SECRET, OLD_AUTH_KEY].map(key_format::hash));
     let [laptop, server, mac, ..] = &converted.rows.nodes[..] else { panic!() };
     assert_eq!((laptop.ephemeral, laptop.auto_approved.len(), laptop.approved_routes.len()), (false, 1, 3));
     assert!(server.ephemeral && server.expiry.is_some() && server.origin.users.contains(&UserId(3)));

@@ -50,7 +50,7 @@ pub(crate) async fn set_role(
         role_tags: request.role_tags.clone(),
     };
     api.propose(&caller, Command::SetUserRole { user: user.id, role, delegation }).await?;
-    let after = api.written().with_origins();
+    let after = api.written();
     let mut warnings = new_policy_warnings(&before, &after);
     let with_role = managed.iter().filter(|other| !other.role.is_member() || other.id == user.id);
     warnings.extend(
@@ -100,7 +100,7 @@ pub(crate) async fn suspend(
 ) -> Result<Reply<WithWarnings<SuspendedUser>>, ApiError> {
     let id = users::find(&*api.current().await?, &name)?.id;
     api.propose(&caller, Command::SuspendUser { user: id }).await?;
-    let state = api.written().with_origins();
+    let state = api.written();
     let mut program_keys = program_keys(&state, |origin, of| origin.users.contains(&id) && of != Some(id));
     let mut warnings = crate::lock::trusted_keys_of(&state, &[id].into());
     for key in program_keys.iter_mut().filter(|_| request.expire_keys) {

@@ -174,8 +174,7 @@ pub(crate) async fn delete(
     api.propose(&caller, Command::DeleteUser { user }).await?;
     let after = api.written();
     let mut warnings = new_policy_warnings(&before, &after);
-    warnings
-        .extend(remaining_keys::all_from(&after.with_origins(), "this user", |origin| origin.users.contains(&user)));
+    warnings.extend(remaining_keys::all_from(&after, "this user", |origin| origin.users.contains(&user)));
     if before.user(user).is_some_and(|user| !user.provider_id.is_empty()) {
         warnings
             .push("this person can sign in again as a new user; to block a person, use hsraft users suspend".into());

@@ -161,17 +161,16 @@ async fn tags_and_routes_apply_in_any_order_for_a_caller_who_may_approve_routes(
     let bulk =
         ("/api/v1/cluster/nodes/change", json!({ "nodes": ["7"], "change": { "tags": { "add": ["tag:prod"] } } }));
     let new_user = ("/api/v1/node/7/user", json!({ "user": "staging" }));
-    let (newest, released) = (Sample::new().await, Sample::at_level(8).await);
-    for (sample, steps, is_kept) in [
-        (&newest, [("adam", &tags), ("adam", &routes)], true),
-        (&newest, [("adam", &routes), ("adam", &tags)], true),
-        (&newest, [("adam", &routes), ("", &other_tags)], true),
-        (&newest, [("adam", &routes), ("admin key", &bulk)], true),
-        (&newest, [("adam", &routes), ("ivan", &tags)], false),
-        (&newest, [("adam", &routes), ("adam", &new_user)], false),
-        (&released, [("adam", &routes), ("adam", &tags)], false),
+    let base = Sample::new().await;
+    for (steps, is_kept) in [
+        ([("adam", &tags), ("adam", &routes)], true),
+        ([("adam", &routes), ("adam", &tags)], true),
+        ([("adam", &routes), ("", &other_tags)], true),
+        ([("adam", &routes), ("admin key", &bulk)], true),
+        ([("adam", &routes), ("ivan", &tags)], false),
+        ([("adam", &routes), ("adam", &new_user)], false),
     ] {
-        let sample = sample.fork();
+        let sample = base.fork();
         for (who, (path, body)) in steps {
             sample.done_by(who, "POST", path, body.clone()).await;
         }

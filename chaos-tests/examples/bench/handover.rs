@@ -168,10 +168,12 @@ fn stalls_after(seen: &Observations, begun: Instant, writers: usize) -> Result<V
 async fn depart(way: Departure, cluster: &mut ProcessCluster, leader: usize) -> Result<Option<Duration>> {
     let stopped = match way {
         Departure::Nothing => return Ok(None),
-        Departure::Transfer => return cluster.ask_by_command(leader, &["transfer-leader"]).await.map(|_| None),
+        Departure::Transfer => {
+            return cluster.ask_by_command(leader, &["member", "transfer-leader"]).await.map(|_| None);
+        }
         Departure::Drain => {
             let name = cluster.members[leader].name.clone();
-            return cluster.ask_by_command(leader, &["drain", &name]).await.map(|_| None);
+            return cluster.ask_by_command(leader, &["member", "drain", &name]).await.map(|_| None);
         }
         Departure::LeaderStop => leader,
         Departure::FollowerStop => (leader + 1) % cluster.members.len(),
@@ -188,7 +190,7 @@ async fn recover(way: Departure, cluster: &mut ProcessCluster, leader: usize) ->
         Departure::Nothing | Departure::Transfer => Ok(()),
         Departure::Drain => {
             let name = cluster.members[leader].name.clone();
-            cluster.ask_by_command(leader, &["undrain", &name]).await.map(drop)
+            cluster.ask_by_command(leader, &["member", "undrain", &name]).await.map(drop)
         }
         Departure::LeaderStop | Departure::FollowerStop => cluster.start_all().await,
     }

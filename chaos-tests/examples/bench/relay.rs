@@ -105,7 +105,7 @@ pub async fn run(arguments: Arguments) -> Result<ResultTable> {
 async fn start_relay_host(cluster: &ProcessCluster, folder: &Path, world: &World) -> Result<(Child, u16)> {
     let (program, port) = (programs::hsraft()?, free_ports(world, 1).await?);
     let created = Command::new(&program)
-        .args(["relays", "create", "relay", "--socket"])
+        .args(["cluster", "relays", "create", "relay", "--socket"])
         .arg(cluster.members[0].socket())
         .output()
         .await?;

@@ -27,8 +27,7 @@ fn is_file(file: &Bytes) -> bool {
         return true;
     }
     let Ok((head, entries)) = format::segment_from_file(file) else { return false };
-    let again =
-        format::segment_from_file(&format::segment_to_file(&head, &entries, state_machine::FEATURE_LEVEL).into());
+    let again = format::segment_from_file(&format::segment_to_file(&head, &entries).into());
     assert!(again.is_ok_and(|(other, read)| other == head && read.len() == entries.len()));
     true
 }
@@ -81,8 +80,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let unchecked = |kind: u8, bytes: &[u8], checksum: usize| [&[kind], &bytes[..bytes.len() - checksum]].concat();
     let smallest = LOGS.iter().map(|log| &log.state).min_by_key(|state| state.to_snapshot().len()).expect("a fixture");
     let mut head = FullBackupHeader { index: smallest.revision().0, ..FullBackupHeader::default() };
-    head.state_hash.0 = smallest.hash().to_vec().into();
-    let mut seeds = vec![unchecked(FILE, &format::full_to_file(&head, smallest), 4), segment()];
+    head.state_hash.0 = smallest.hash_in_backup().to_vec().into();
+    let mut seeds = vec![unchecked(FILE, &format::full_to_uncompressed_file(&head, smallest), 4), segment()];
     for (number, log) in (0..).zip(LOGS.iter()) {
         seeds.push(unchecked(SNAPSHOT, &log.state.to_snapshot(), 32));
         seeds.extend(log.entries.iter().step_by(5).map(|entry| [&[ENTRY, number], entry.as_slice()].concat()));
@@ -92,12 +91,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// One entry of each kind, from the samples of the log's encoding.
 fn segment() -> Vec<u8> {
-    let empty = format::segment_to_file(
-        &LogSegmentHeader { first: 7, last: 9, ..LogSegmentHeader::default() },
-        &[],
-        state_machine::BASE_LEVEL,
-    );
-    let mut seed = [&[FILE], &empty[..empty.len() - 4]].concat();
+    let head = LogSegmentHeader { first: 7, last: 9, ..LogSegmentHeader::default() };
+    let file = format::segment_to_file(&head, &[]);
+    // The magic of an uncompressed segment, and the length and bytes of the head.
+    let head_bytes = u32::from_le_bytes(*file[8..].first_chunk().expect("a head has a length")) as usize;
+    let mut seed = [&[FILE][..], b"HSRLOGS1", &file[8..12 + head_bytes]].concat();
     let samples = include_str!("../../../raft/tests/old/4bdd5f8.txt").lines();
     for (_, row) in samples.filter_map(|line| line.strip_prefix("row.")?.split_once(' ')) {
         let row = hex::decode(row).expect("a fixture");

@@ -173,7 +173,7 @@ def suspended_client(context: Context) -> None:
         time.sleep(0.1)
 
     target.endure(rename, f"({client.name}) exceeds")
-    target.results.count("its audit entries", member.run("hsraft audit export").count("renamed-"), goal=0)
+    target.results.count("its audit entries", member.run("hsraft cluster audit export").count("renamed-"), goal=0)
     member.run("hsraft users restore bob")
     wait_until("its new name arrives", lambda: None if "renamed-" in str(target.peer_names()) else "it has not", 10)
 

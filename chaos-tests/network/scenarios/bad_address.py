@@ -45,7 +45,7 @@ def _is_refused_cleanly(context: Context, first: Machine, joiner: Machine, line:
     context.results.seconds("until the join is refused", took if is_refused else math.inf, goal=REFUSAL_SECS)
 
     named = re.findall(r"\d+\.\d+\.\d+\.\d+", result.stdout)
-    tokens = json.loads(first.run("hsraft token list -o json"))
+    tokens = json.loads(first.run("hsraft member token list -o json"))
     expectations = {
         "the message names the address that was tried": address in named,
         "the message names the address that was seen": joiner.host.address in named,

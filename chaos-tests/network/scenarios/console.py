@@ -126,7 +126,7 @@ class Steps:
         if self._files_and_processes() != self.untouched:
             raise ScenarioError("a file was edited, or a member has restarted")
         for member in self.members:
-            shown = member.run("journalctl -u hsraft; hsraft settings list; hsraft settings history; hsraft audit tail")
+            shown = member.run("journalctl -u hsraft; hsraft settings list; hsraft settings history; hsraft cluster audit tail")
             if keycloak.SECRET in shown or BUCKET_SECRET in shown:
                 raise ScenarioError(f"{member.name} shows a stored secret")
             member.run("systemctl stop hsraft")
@@ -134,11 +134,11 @@ class Steps:
         self.spare.file("/root/key.txt").write_text(self.recovery_key)
         self.spare.run(
             f"AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY={BUCKET_SECRET} AWS_REGION=us-east-1 "
-            f"AWS_ENDPOINT_URL={self.bucket.endpoint} HSRAFT_CLUSTER_BACKUP_S3_ALLOW_HTTP=true hsraft snapshot restore "
+            f"AWS_ENDPOINT_URL={self.bucket.endpoint} HSRAFT_CLUSTER_BACKUP_S3_ALLOW_HTTP=true hsraft backup restore "
             "s3://backups/hsraft --data-dir /var/lib/hsraft --name hs4 --recovery-key-file key.txt"
         )
         cluster.init(self.spare)
-        self._wait_for_output(self.spare, "hsraft snapshot agent status", "a restore would lose")
+        self._wait_for_output(self.spare, "hsraft backup status", "a restore would lose")
 
     def _invite(self, flags: str) -> dict[str, str]:
         invitation: dict[str, str] = json.loads(self.members[0].run(f"hsraft users invite lena -o json {flags}"))

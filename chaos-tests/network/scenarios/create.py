@@ -52,11 +52,11 @@ def _check(context: Context, members: Sequence[Machine]) -> None:
     failures = 0
     # One after the other, because each measures the disk that they share.
     for member in members:
-        result = member.attempt("hsraft check")
+        result = member.attempt("hsraft member check")
         if result.returncode != 0 or any(line.startswith("FAIL") for line in result.stdout.splitlines()):
-            context.results.say(f"`hsraft check` on {member.name} ended with {result.returncode}:\n{result.stdout}")
+            context.results.say(f"`hsraft member check` on {member.name} ended with {result.returncode}:\n{result.stdout}")
             failures += 1
-    context.results.count("members at which `hsraft check` fails", failures, goal=0)
+    context.results.count("members at which `hsraft member check` fails", failures, goal=0)
 
 
 def _connect_clients(context: Context, members: Sequence[Machine]) -> None:

@@ -81,7 +81,7 @@ def updates(context: Context) -> None:
     refusal = admin.attempt(f"hsraft nodes update --identifier {unwilling.name}").stdout
     require(refusal, "not enabled", "tailscale set --auto-update")
     require(unwilling.log(), "c2n: POST /update received")
-    require(admin.run("hsraft audit export"), "client update")
+    require(admin.run("hsraft cluster audit export"), "client update")
 
 
 def containers(context: Context) -> None:

@@ -1,4 +1,4 @@
-"""`hsraft diagnose` names each cause, with the source, the destination and the operator at three different members."""
+"""`hsraft nodes diagnose` names each cause, with the source, the destination and the operator at three different members."""
 
 import json
 import shlex
@@ -41,7 +41,7 @@ class Operator:
     def expect(self, cause: str, destination: str, conclusion: str, *others: str) -> list[str]:
         """Returns the command of the remedy."""
         began = time.monotonic()
-        result = self.member.attempt(f"hsraft diagnose c1 {destination} -o json")
+        result = self.member.attempt(f"hsraft nodes diagnose c1 {destination} -o json")
         elapsed = time.monotonic() - began
         require(result.stdout, *(f'"{code}"' for code in (conclusion, *others)))
         reply = json.loads(result.stdout)
@@ -74,7 +74,7 @@ def run(context: Context) -> None:
     with inside(source.host.namespace), suppress(OSError):
         socket.create_connection((address, 81), timeout=1).close()
     operator.expect("an earlier refusal", "c2:443", "direct", "refused")
-    context.results.say("\n" + operator.member.run("hsraft diagnose c1 c2:443"))
+    context.results.say("\n" + operator.member.run("hsraft nodes diagnose c1 c2:443"))
     _routes(tailnet, operator, source, target)
     _service_and_app(tailnet, operator, source)
     tailnet.network.isolate(target.host)
@@ -84,7 +84,7 @@ def run(context: Context) -> None:
     operator.expect("a node that has disconnected", "c3:443", "offline")
     tailnet.write("POST", f"/node/{tailnet.node(source)['id']}/expire")
     operator.expect("an expired key", "c2:443", "keyExpired")
-    require(operator.member.run("hsraft audit tail -n 1"), "diagnose connection")
+    require(operator.member.run("hsraft cluster audit tail -n 1"), "diagnose connection")
 
 
 def _await_relay(client: Client) -> None:

@@ -74,7 +74,7 @@ def prolong(context: Context) -> None:
 
 def _prepare(round_trip_ms: int, context: Context) -> tuple[Tailnet, Client]:
     tailnet = Tailnet(context, Variant(Links(round_trip_ms=round_trip_ms, uplink_mbit=10), True), placement=True)
-    tailnet.others[0].run("hsraft recovery-key create --force >recovery-key")
+    tailnet.others[0].run("hsraft key recovery create --force >recovery-key")
     store = Bucket(
         tailnet.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup), context.cleanup
     )
@@ -87,12 +87,12 @@ def _prepare(round_trip_ms: int, context: Context) -> tuple[Tailnet, Client]:
 
 
 def _names(member: Machine) -> list[str]:
-    return [it["name"] for it in json.loads(member.run("hsraft drill list -o json")) if it["stage"] == "cluster"]
+    return [it["name"] for it in json.loads(member.run("hsraft cluster drill list -o json")) if it["stage"] == "cluster"]
 
 
 def _drill(context: Context, member: Machine, name: str) -> Any:
     flags = "--recovery-key-file recovery-key" * (name == "backup-restore")
-    printed = member.attempt(f"hsraft drill run {name} --yes -o json {flags} 2>drill.log", 400).stdout
+    printed = member.attempt(f"hsraft cluster drill run {name} --yes -o json {flags} 2>drill.log", 400).stdout
     if '"verdict"' not in printed:
         raise ScenarioError(f"{name} has no report:\n{printed}{member.run('cat drill.log')}")
     (context.logs / f"{name}.json").write_text(printed)

@@ -49,7 +49,7 @@ def run(context: Context) -> None:
     credentials = _credentials(first, key)
     before = _round_trips(members, key, 0)
     stored = _stored(first)
-    first.run("rm -rf old.hsrbak test; hsraft recovery-key create --force >old.key; hsraft snapshot save old.hsrbak")
+    first.run("rm -rf old.hsrbak test; hsraft key recovery create --force >old.key; hsraft backup save old.hsrbak")
 
     def check() -> None:
         for member in members:
@@ -60,7 +60,7 @@ def run(context: Context) -> None:
 
     for member in members:
         member.install(context.lab.options.package)
-        member.run("hsraft restart")
+        member.run("hsraft member restart")
         cluster.wait_until_connected(members)
         credentials += _credentials(member, key)[:2]
         check()
@@ -68,8 +68,8 @@ def run(context: Context) -> None:
     of_new_level = [Bucket(host, context.cleanup).settings_command(), "hsraft users invite alice"]
     for command in of_new_level:
         require(first.attempt(command).stdout, "hsraft cluster upgrade finalize")
-    first.run("hsraft upgrade finalize --now --force")
-    require(first.run("hsraft upgrade status"), "nothing to finalize")
+    first.run("hsraft cluster upgrade finalize --now --force")
+    require(first.run("hsraft cluster upgrade status"), "nothing to finalize")
     check()
 
     newcomer = context.start_client(2, members[1])
@@ -77,8 +77,8 @@ def run(context: Context) -> None:
         raise ScenarioError(f"the old pre-auth key is refused: {login.stdout}")
     address = laptop.tailnet_address()
     wait_until("the clients reach each other", lambda: None if newcomer.reaches(address, 5) else "no reply", 60)
-    first.run("hsraft snapshot restore old.hsrbak --data-dir test --name hs9 --recovery-key-file old.key --rehearsal")
-    first.run("hsraft audit verify && hsraft verify --cluster")
+    first.run("hsraft backup restore old.hsrbak --data-dir test --name hs9 --recovery-key-file old.key --rehearsal")
+    first.run("hsraft cluster audit verify && hsraft cluster verify --cluster")
     results.say("data, keys, sessions, access tokens and the backup work after the upgrade")
     for write, count in _round_trips(members, key, 100).items():
         results.count(f"round trips, {write}", count, goal=before[write])

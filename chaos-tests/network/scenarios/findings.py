@@ -74,7 +74,7 @@ def _add_robot(context: Context, member: Machine) -> list[str]:
     server = _Server(context, 8000, Robot)
     server.start(context.cleanup)
     member.run(
-        f"hsraft webhooks create http://{server.host.address}:8000/robot --format wecom --language zh"
+        f"hsraft cluster webhooks create http://{server.host.address}:8000/robot --format wecom --language zh"
         " --events findingStarted,findingResolved,nodeOffline,nodeOnline --tags tag:prod --min-offline 1m"
     )
     return messages
@@ -108,7 +108,7 @@ def _start(context: Context) -> Tailnet:
     tailnet = Tailnet(context, Variant(ACROSS_CLOUDS, victim_leads=True))
     for member in tailnet.members:
         member.configure("cluster", "  backup_dir: /backup\n")
-        member.run("install -d -o hsraft /backup && hsraft restart")
+        member.run("install -d -o hsraft /backup && hsraft member restart")
     tailnet.assign_roles()
     return tailnet
 
@@ -132,11 +132,11 @@ def remember(later_secs: int, context: Context) -> None:
     require(others[0], "hs1 无法访问")
     require(others[-1], "已恢复", "hs1 无法访问")
     for member in tailnet.members:
-        (entry,) = json.loads(member.run("hsraft history --since 2h --code member_unreachable -o json"))["entries"]
+        (entry,) = json.loads(member.run("hsraft cluster history --since 2h --code member_unreachable -o json"))["entries"]
         context.results.seconds("error of the recorded duration", abs(entry["seconds"] - KILLED_SECS), 10)
         if not {second.name, third.name} & set(entry["leaders"]):
             raise ScenarioError(f"no survivor is named as the leader: {entry}")
-    context.results.say(history := victim.run("hsraft history --since 2h"))
+    context.results.say(history := victim.run("hsraft cluster history --since 2h"))
     require(history, "hs1 crashed or lost power", "hs2 was stopped")
 
     messages.clear()
@@ -145,7 +145,7 @@ def remember(later_secs: int, context: Context) -> None:
     server.restart()
     _await_messages(messages, 2)
     context.results.count("messages about a production server", len(messages), goal=2)
-    require(third.run(f"hsraft history --subject {server.name}"), "is offline")
+    require(third.run(f"hsraft cluster history --subject {server.name}"), "is offline")
 
 
 def lose_quorum(context: Context) -> None:
@@ -162,7 +162,7 @@ def lose_quorum(context: Context) -> None:
     context.results.count("messages", len(messages), goal=2)
     require(messages[0], "失去多数派")
     require(messages[-1], "已恢复", "失去多数派")
-    require(second.run("hsraft history"), "no quorum")
+    require(second.run("hsraft cluster history"), "no quorum")
 
 
 def remove_beside_full_disk(context: Context) -> None:
@@ -185,7 +185,7 @@ def lead_although_drained(context: Context) -> None:
     for member in (first, second):
         faults.move_to_small_volume(member, context.cleanup)
         tailnet.assign_roles()
-    first.run("hsraft drain hs3")
+    first.run("hsraft member drain hs3")
     for member in (second, first):
         member.run(f"fallocate -l $(($(df --output=avail -k {DATA} | tail -n 1) - 100000))K {DATA}/filler1")
     began = time.monotonic()
@@ -205,7 +205,7 @@ def restart_irreplaceable_leader(context: Context) -> None:
     client, term = tailnet.add_client(1, leader), leader.status()["summary"]["term"]
     tailnet.network.cut(second.host, [third.host])
     _await_finding(context, [leader], "broken_link", time.monotonic())
-    result = leader.attempt("hsraft restart --wait-for 40s")
+    result = leader.attempt("hsraft member restart --wait-for 40s")
     require(result.stdout, "hs2 and hs3 cannot reach each other")
     context.results.count("elections", leader.status()["summary"]["term"] - term, goal=0)
     tailnet.confirm([client])
@@ -224,7 +224,7 @@ def expire_certificate(context: Context) -> None:
         *("-addext", f"subjectAltName=DNS:{SERVER_NAME}", "-addext", "basicConstraints=CA:false"),
     )
     expiry = time.monotonic() + valid_secs
-    first.run("hsraft cert set --cert short.pem --key privkey.pem")
+    first.run("hsraft cluster cert set --cert short.pem --key privkey.pem")
     time.sleep(expiry - time.monotonic())
     _await_finding(context, tailnet.members, "server_certificate_expired", expiry)
     time.sleep(3)
@@ -232,9 +232,9 @@ def expire_certificate(context: Context) -> None:
         require(member.attempt("hsraft status; echo exit $?").stdout, "degraded", "exit 1")
         context.results.count("hsraft_cluster_healthy", int(member.metric("hsraft_cluster_healthy")), goal=0)
         member.run(f"curl --fail 'http://127.0.0.1:{METRICS_PORT}/readyz?mode=client'")
-    require(first.attempt("hsraft cert status").stdout, "expired")
+    require(first.attempt("hsraft cluster cert status").stdout, "expired")
     source.restart()
-    first.run("hsraft cert set --cert fullchain.pem --key privkey.pem")
+    first.run("hsraft cluster cert set --cert fullchain.pem --key privkey.pem")
     cluster.wait_until_healthy(tailnet.members)
     if not source.reaches(destination.tailnet_address(), 60):
         raise ScenarioError("relayed traffic does not return with the new certificate")
@@ -250,7 +250,7 @@ def crash_repeatedly(context: Context) -> None:
     _await_finding(context, tailnet.members, "member_crashing", began)
     require(tailnet.others[0].attempt("hsraft status").stdout, "degraded", "hs1 keeps crashing")
     wait_until("the finding ends", lambda: str(tailnet.others[0].status()["reasons"] or "") or None, 90)
-    require(tailnet.others[0].run("hsraft history"), "hs1 crashed or lost power", "hs1 keeps crashing")
+    require(tailnet.others[0].run("hsraft cluster history"), "hs1 crashed or lost power", "hs1 keeps crashing")
 
 
 def falsify_policy_test(context: Context) -> None:
@@ -320,7 +320,7 @@ def configure_badly(context: Context) -> None:
     began = time.monotonic()
     _await_finding(context, [member], "port_443_not_served", began)
     _await_finding(context, [member], "dns_alias_unresolved", began)
-    if "alias" in (output := member.attempt("hsraft check backup").stdout):
+    if "alias" in (output := member.attempt("hsraft member check backup").stdout):
         raise ScenarioError(f"the check of backups reports an alias:\n{output}")
 
 

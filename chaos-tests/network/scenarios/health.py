@@ -1,4 +1,4 @@
-"""What `hsraft status`, the metrics and `hsraft check` say during the faults of the troubleshooting table."""
+"""What `hsraft status`, the metrics and `hsraft member check` say during the faults of the troubleshooting table."""
 
 import http.client
 import time
@@ -65,22 +65,22 @@ def run(context: Context) -> None:
             raise ScenarioError(f"a member that is cut off advises replacing the others:\n{output}")
         recover()
     _misdirect_relay(members)
-    context.results.say("`hsraft check` fails on a relay that leads to another member")
+    context.results.say("`hsraft member check` fails on a relay that leads to another member")
 
 
 def _misdirect_relay(members: list[Machine]) -> None:
     first, second, third = members
     third.configure("  server", f"    ipv4: {second.host.address}\n")
-    third.run("hsraft restart")
+    third.run("hsraft member restart")
     cluster.wait_until_healthy(members)
     # A member that was cut off gets its region back after 30 s.
     wait_until(
         "all relays are in the map", lambda: None if third.name in str(first.get("/cluster/relays")) else "no", 60
     )
-    result = first.attempt("hsraft check")
+    result = first.attempt("hsraft member check")
     require(result.stdout, "FAIL", f"({third.name}): {second.host.address}:443 is {second.name}")
     if result.returncode == 0:
-        raise ScenarioError("`hsraft check` exits with 0 although a line fails")
+        raise ScenarioError("`hsraft member check` exits with 0 although a line fails")
 
 
 def _await_verdict(member: Machine, message: str, gauges: Gauges) -> None:

@@ -33,7 +33,7 @@ def relayed_traffic(size: int, drained: bool, context: Context) -> None:
     """Each combination of what two relay-only ends have on the victim. The drained member is the victim's backup."""
     tailnet = Tailnet(context, VARIANTS["70ms-leader"], size)
     if drained:
-        tailnet.victim.run(f"hsraft drain {tailnet.others[0].name}")
+        tailnet.victim.run(f"hsraft member drain {tailnet.others[0].name}")
     others, numbers = itertools.cycle(tailnet.others[drained:]), itertools.count(1)
 
     def place(has: str) -> Client:
@@ -143,7 +143,7 @@ def moves(context: Context) -> None:
     results.count("home connections left at the backup", int(backup.metric(HOMES)), 0)
     with ThreadPoolExecutor() as background:
         gap = background.submit(service.longest_gap, 45)
-        third.run("hsraft restart")
+        third.run("hsraft member restart")
     results.seconds("longest gap while the host's relay is drained and restarted", gap.result(), 5)
 
 

@@ -60,8 +60,8 @@ def _join_others(context: Context, members: list[Machine], line: str) -> None:
         member.run(line)
     cluster.wait_for_voters(members, 3)
     cluster.wait_until_healthy(members)
-    failures = sum(member.attempt("hsraft check").returncode != 0 for member in members)
-    context.results.count("members at which `hsraft check` fails", failures, goal=0)
+    failures = sum(member.attempt("hsraft member check").returncode != 0 for member in members)
+    context.results.count("members at which `hsraft member check` fails", failures, goal=0)
 
 
 def _recover(members: list[Machine]) -> None:
@@ -69,12 +69,12 @@ def _recover(members: list[Machine]) -> None:
     survivor = members[1]
     for member in members:
         member.run("systemctl stop hsraft")
-    recover = "hsraft recover --force-new-cluster --data-dir /var/lib/hsraft --acknowledge-data-loss"
+    recover = "hsraft cluster recover --force-new-cluster --data-dir /var/lib/hsraft --acknowledge-data-loss"
     expected = re.findall(r"--expect-last-log \d+", survivor.attempt(recover).stdout)[0]
     require(survivor.run(f"{recover} {expected}"), f"keeps its public address {survivor.host.address}")
     survivor.run("systemctl start hsraft")
     cluster.wait_for_voters([survivor], 1)
     line = cluster.new_join_line(survivor)
     require(line, f"join {survivor.host.address}")
-    members[2].run("hsraft data set-aside --force")
+    members[2].run("hsraft member data set-aside --force")
     members[2].run(line)

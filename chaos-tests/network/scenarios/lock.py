@@ -134,7 +134,7 @@ def run_with_kills(context: Context) -> None:
 def _commands(net: LockedTailnet) -> None:
     first, init = net.clients[0], net.init_arguments()
     require(first.attempt("lock", *init).stdout, "hsraft nodes lock allow")
-    net.member.run("hsraft lock allow")
+    net.member.run("hsraft nodes lock allow")
     require(first.attempt("lock", *init).stdout, "owner or admin")
     net.member.run("hsraft users set-role alice admin")
     require(first.attempt("lock", "init", "--gen-disablement-for-support", *init[1:]).stdout, "again without")
@@ -151,9 +151,9 @@ def _commands(net: LockedTailnet) -> None:
 def _new_node(net: LockedTailnet) -> None:
     new = net.add_client(4)
     command = printed_line(new.tailscale("lock", "status"), "tailscale lock sign")
-    for question in ("lock status", "status", "nodes list", "diagnose c4 c1:22"):
+    for question in ("nodes lock status", "status", "nodes list", "nodes diagnose c4 c1:22"):
         require(net.member.attempt(f"hsraft {question}").stdout, command)
-    net.results.say("\n" + net.member.run("hsraft lock status"))
+    net.results.say("\n" + net.member.run("hsraft nodes lock status"))
     net.expect_isolated(new)
     # WireGuard repeats a handshake only after five seconds, so the new node would still wait for its last attempt.
     time.sleep(5)
@@ -233,7 +233,7 @@ def _revocation(net: LockedTailnet) -> None:
 def _disable(net: LockedTailnet) -> None:
     absent = net.clients.pop()
     absent.kill()
-    require(net.member.attempt("hsraft export --db out.sqlite </dev/null").stdout, "would lose all peers")
+    require(net.member.attempt("hsraft migrate export --db out.sqlite </dev/null").stdout, "would lose all peers")
     net.lock(net.clients[1], "disable", net.secret)
     require(net.clients[2].tailscale("lock", "status"), "NOT enabled")
     net.await_traffic()
@@ -253,7 +253,7 @@ def _reset(net: LockedTailnet) -> None:
         with leader.member_killed():
             cluster.wait_until_connected([member for member in net.members if member is not leader])
         cluster.wait_until_healthy(net.members)
-    net.member.run("hsraft lock reset --force")
+    net.member.run("hsraft nodes lock reset --force")
     net.clients = prepared
     net.add_client(6)
     net.await_traffic()
@@ -288,7 +288,7 @@ def restore(context: Context) -> None:
     member.run("hsraft users set-role alice admin && systemctl restart hsraft")
     cluster.make_leader(net.members, member)
     before_init = _await_backup(member)
-    member.run("hsraft lock allow")
+    member.run("hsraft nodes lock allow")
     net.init(own_secret=True)
     before_updates = _await_backup(member)
     net.lock(net.clients[1], "remove", _key(first))
@@ -315,7 +315,7 @@ def _await_backup(member: Machine) -> str:
     revision = int(member.get("/cluster/nodes")["revision"])
 
     def obstacle() -> str | None:
-        output = member.attempt(f"hsraft snapshot verify {BACKUPS}").stdout
+        output = member.attempt(f"hsraft backup verify {BACKUPS}").stdout
         return None if any(int(index) >= revision for index in re.findall(r"index (\d+)", output)) else output
 
     wait_until("the backup is current", obstacle, 90, every_secs=2)
@@ -325,7 +325,7 @@ def _await_backup(member: Machine) -> str:
 def _restore(net: LockedTailnet, at: str) -> str:
     in_parallel(lambda member: member.run("systemctl stop hsraft"), net.members)
     output = net.member.run(
-        f"hsraft data set-aside --force && hsraft snapshot restore backups --at {at} --data-dir {DATA} "
+        f"hsraft member data set-aside --force && hsraft backup restore backups --at {at} --data-dir {DATA} "
         f"--name {net.member.name} --sealing-key-file sealing.key && systemctl start hsraft"
     )
     net.results.say(output)

@@ -55,7 +55,7 @@ class Company:
             member.file("/etc/hsraft/oidc-secret").write_text(SECRET)
             member.file(CONFIG).write_text(f"{member.file(CONFIG).read_text()}\n{provider.configuration()}")
             member.run(f"sed -i 's/^metrics_listen_addr:.*/metrics_listen_addr: 0.0.0.0:9090/' {CONFIG}")
-            member.run("hsraft configtest && hsraft restart")
+            member.run("hsraft configtest && hsraft member restart")
         self.members[0].run("hsraft settings set oidc.offboarding.interval 1m")
         tailnet.set_policy(POLICY)
         self.people = [
@@ -180,7 +180,7 @@ def _look_for_tokens(company: KeycloakCompany, member: Machine) -> None:
     member.file("/root/tokens").write_text("".join(f"{token[-40:]}\n" for token in company.provider.refresh_tokens))
     member.run(
         "rm -rf out; mkdir out; cd out; set -e; journalctl -u hsraft > journal; hsraft users list -o json > users; "
-        "hsraft audit export > audit; hsraft export --db db.sqlite; hsraft debug bundle bundle"
+        "hsraft cluster audit export > audit; hsraft migrate export --db db.sqlite; hsraft debug bundle bundle"
     )
     found = member.run("grep -rlFf /root/tokens /root/tokens out /var/lib/hsraft").split()
     found.remove("/root/tokens")
@@ -191,7 +191,7 @@ def provider_faults(context: Context) -> None:
     company = KeycloakCompany(context)
     admin, network = company.members[0], context.lab.network
     key = admin.run("hsraft apikeys create").split()[0]
-    prometheus, audit = Prometheus(context.lab, key, context.logs, context.cleanup), admin.run("hsraft audit export")
+    prometheus, audit = Prometheus(context.lab, key, context.logs, context.cleanup), admin.run("hsraft cluster audit export")
 
     def endure(state: str, alert: str, secs: float) -> None:
         began = time.monotonic()
@@ -212,7 +212,7 @@ def provider_faults(context: Context) -> None:
     network.heal()
     company.await_checks(*["confirmed"] * 3)
     company.expect_access()
-    context.results.count("audit entries", admin.run("hsraft audit export").count("\n") - audit.count("\n"), 0)
+    context.results.count("audit entries", admin.run("hsraft cluster audit export").count("\n") - audit.count("\n"), 0)
 
 
 def compare_provider(name: str, context: Context) -> None:

@@ -19,7 +19,7 @@ from system import ScenarioError, in_parallel, require, wait_until
 from writer import Writer
 
 LOCATION = f"s3://{bucket.NAME}/hsraft"
-RESTORE = f"hsraft snapshot restore {LOCATION} --recovery-key-file key.txt"
+RESTORE = f"hsraft backup restore {LOCATION} --recovery-key-file key.txt"
 STOPS_WITHIN_SECS = 60
 # A client notices a server that has vanished after two minutes.
 CLIENTS_RETURN_SECS = 180
@@ -46,8 +46,8 @@ class Production:
         key = re.findall(r"hsrk1-[\w-]+", "".join(first.transcript))[0]
         for machine in [*self.members, *self.spares]:
             machine.file("/root/key.txt").write_text(key)
-        self.first_backup = first.run("hsraft snapshot save first.hsfull --force")
-        first.run(f"hsraft recovery-key confirm {key}")
+        self.first_backup = first.run("hsraft backup save first.hsfull --force")
+        first.run(f"hsraft key recovery confirm {key}")
         self.bucket_host = self.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup)
         self.bucket = bucket.Bucket(self.bucket_host, context.cleanup)
         for member in self.members:
@@ -71,7 +71,7 @@ class Production:
         applied = member.status()["revision"]
 
         def obstacle() -> str | None:
-            output = member.attempt("hsraft snapshot verify").stdout
+            output = member.attempt("hsraft backup verify").stdout
             indexes = re.findall(rf"{member.status()['clusterId']}: valid.* log index (\d+)", output)
             return None if indexes and int(indexes[0]) >= int(applied) else output
 
@@ -100,7 +100,7 @@ class Production:
 
     def follow_plan(self, survivor: Machine, expected: str, flags: str = "") -> None:
         """Types the commands that the plan prints, and starts the member."""
-        plan = survivor.run(f"systemctl stop hsraft; hsraft recover plan --survivor {DATA}")
+        plan = survivor.run(f"systemctl stop hsraft; hsraft cluster recover plan --survivor {DATA}")
         self.context.results.say(plan)
         self.announced += plan
         commands = [line.strip() for line in plan.splitlines() if line.startswith("  hsraft ")]
@@ -115,7 +115,7 @@ class Production:
         results, began = self.context.results, time.monotonic()
         self.network.heal()
         for member in (member for member in self.members if member is not first):
-            member.run("systemctl stop hsraft; hsraft data set-aside --force")
+            member.run("systemctl stop hsraft; hsraft member data set-aside --force")
             member.run(cluster.new_join_line(first))
         cluster.wait_for_voters([first], 3)
         cluster.wait_until_healthy(self.members)
@@ -192,7 +192,7 @@ def replace_running_majority(through_bucket: bool, context: Context) -> None:
     net.separate(majority, [survivor], from_bucket=True)
     cluster.wait_until_connected(majority)
     if through_bucket:
-        survivor.run("systemctl stop hsraft && hsraft data set-aside --force")
+        survivor.run("systemctl stop hsraft && hsraft member data set-aside --force")
         survivor.run(f"{RESTORE} --data-dir {DATA} --name {survivor.name} && systemctl start hsraft")
         cluster.wait_until_connected([survivor])
     else:
@@ -212,9 +212,9 @@ def rehearse(context: Context) -> None:
     first, spare, results = net.members[0], net.spares[0], context.results
     if "recovery key" in net.first_backup:
         raise ScenarioError(f"the first backup has no recovery key: {net.first_backup}")
-    first.run("hsraft snapshot verify first.hsfull --restore-dry-run --recovery-key-file key.txt")
+    first.run("hsraft backup verify first.hsfull --restore-dry-run --recovery-key-file key.txt")
     require(spare.run(f"{cluster.INIT} --advertise {spare.host.address}"), "a control server already answers")
-    spare.run(f"systemctl stop hsraft && hsraft data set-aside --force && rm {CONFIG}")
+    spare.run(f"systemctl stop hsraft && hsraft member data set-aside --force && rm {CONFIG}")
     net.create_users(first, "before", 3)
     net.await_backup(first)
 
@@ -245,7 +245,7 @@ def rehearse(context: Context) -> None:
 def keep_revocations(context: Context) -> None:
     net = Production(context, spare_machines=1)
     first, relay = net.members[0], net.spares[0]
-    relay.run(first.run(f"hsraft relays create {relay.name}"))
+    relay.run(first.run(f"hsraft cluster relays create {relay.name}"))
     context.cleanup.callback(relay.attempt, "systemctl disable --now hsraft-relay; rm -rf /var/lib/hsraft-relay/*")
     stolen = context.start_client(4, first)
     stolen.log_in(first)
@@ -253,13 +253,13 @@ def keep_revocations(context: Context) -> None:
         raise ScenarioError("the client that is deleted later has no access")
     for member in net.members:
         member.file(CONFIG).write_text(f"{member.file(CONFIG).read_text()}\n{SIGN_IN}")
-        member.run("hsraft configtest && hsraft restart")
+        member.run("hsraft configtest && hsraft member restart")
     first.run("hsraft users create eve && hsraft users set-role eve admin")
     first.run("hsraft settings set oidc.console.admin '[eve@example.com]'")
     time.sleep(2)
     moment = datetime.now(UTC).isoformat()
     time.sleep(2)
-    first.run(f"hsraft relays delete {relay.name} --force && hsraft nodes delete --identifier {stolen.name} --force")
+    first.run(f"hsraft cluster relays delete {relay.name} --force && hsraft nodes delete --identifier {stolen.name} --force")
     first.run("hsraft users set-role eve member && hsraft settings set oidc.console.admin '[ann@example.com]'")
     net.create_users(first, "later", 2)
     dropped = context.start_client(5, first)
@@ -267,7 +267,7 @@ def keep_revocations(context: Context) -> None:
     address = dropped.tailnet_address()
     net.await_backup(first)
 
-    in_parallel(lambda member: member.run("systemctl stop hsraft && hsraft data set-aside --force"), net.members)
+    in_parallel(lambda member: member.run("systemctl stop hsraft && hsraft member data set-aside --force"), net.members)
     flags = f"--at {moment} --data-dir {DATA} --name {first.name} --keep-revocations all"
     net.announced = first.run(f"{RESTORE} {flags} && systemctl start hsraft")
     context.results.say(net.announced)

@@ -30,7 +30,7 @@ def run(context: Context) -> None:
     results.say(f"control connections: {[line for line in metrics if line.startswith('controlhttp_dial')]}")
 
     admin.run("hsraft settings set derp.server.last_resort true")
-    join = admin.run(f"hsraft relays create {relays[0].name}").strip() + " --metrics-listen 127.0.0.1:9090"
+    join = admin.run(f"hsraft cluster relays create {relays[0].name}").strip() + " --metrics-listen 127.0.0.1:9090"
     token = join.split()[5]
     require(relays[0].attempt(f"hsraft join {admin.host.address} --token {token}").stdout, "cannot add a member")
     with network.inbound_closed(relays[0].host, 443, drops_replies=False):
@@ -42,8 +42,8 @@ def run(context: Context) -> None:
     results.seconds("from the command until the relay host carries traffic", time.monotonic() - began, 30)
     relays[0].run(join)
     require(relays[1].attempt(join).stdout, "used by another host")
-    relays[1].run(admin.run(f"hsraft relays create {relays[1].name}"))
-    results.say(admin.run("hsraft status; hsraft check net"))
+    relays[1].run(admin.run(f"hsraft cluster relays create {relays[1].name}"))
+    results.say(admin.run("hsraft status; hsraft member check net"))
 
     for member in members:
         network.isolate(member.host)
@@ -77,7 +77,7 @@ def run(context: Context) -> None:
         results.seconds("longest gap when it returns", probe.longest_gap(20), 2)
 
     for relay in relays:
-        admin.run(f"hsraft relays delete {relay.name}")
+        admin.run(f"hsraft cluster relays delete {relay.name}")
     _await_homes(clients, members, probe)
     probe.expect(destination)
     relays[0].run("while systemctl is-active --quiet hsraft-relay; do sleep 1; done", 40)

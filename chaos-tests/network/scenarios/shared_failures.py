@@ -68,7 +68,7 @@ def correct_all_clocks(size: int, restores: bool, context: Context) -> None:
     _await_traffic(source, address, flows=False)
     require(members[-1].attempt("hsraft status").stdout, "degraded", "ahead of the clocks")
     began = time.monotonic()
-    output = _restore(members[0]) if restores else members[-1].run("hsraft clock reset --force")
+    output = _restore(members[0]) if restores else members[-1].run("hsraft cluster clock reset --force")
     require(output, "pre-auth key", f"({source.name})", f"({destination.name})")
     cluster.wait_until_healthy(members)
     members[0].run("hsraft preauthkeys create --user alice")
@@ -78,8 +78,8 @@ def correct_all_clocks(size: int, restores: bool, context: Context) -> None:
 
 def _restore(member: Machine) -> str:
     output = member.run(
-        f"rm -rf old backup && hsraft snapshot save backup && systemctl stop hsraft && mv {DATA} old &&"
-        f"hsraft snapshot restore backup --data-dir {DATA} --name {member.name} --sealing-key-file old/sealing.key "
+        f"rm -rf old backup && hsraft backup save backup && systemctl stop hsraft && mv {DATA} old &&"
+        f"hsraft backup restore backup --data-dir {DATA} --name {member.name} --sealing-key-file old/sealing.key "
         "--reset-clock && systemctl start hsraft"
     )
     require(output, "restart the member")

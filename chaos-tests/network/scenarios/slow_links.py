@@ -111,7 +111,7 @@ def upload_backup(context: Context) -> None:
     def obstacle() -> str | None:
         if store.largest_object_bytes() < BACKUP_BYTES:
             return f"the bucket has no full backup; {store.broken_uploads} uploads were broken off"
-        status = members[0].attempt("hsraft snapshot agent status")
+        status = members[0].attempt("hsraft backup status")
         return None if status.returncode == 0 else status.stdout
 
     writer = Writer()
@@ -164,7 +164,7 @@ def rotate_ca_on_full_uplink(context: Context) -> None:
             # The uplink fills just as the rotation begins, so the timing has not adapted to its queue.
             with there.flowing(), back.flowing():
                 began = time.monotonic()
-                members[run % len(members)].run("hsraft cert rotate-ca --force")
+                members[run % len(members)].run("hsraft cluster cert rotate-ca --force")
                 context.results.seconds("CA rotation", time.monotonic() - began)
                 time.sleep(OLD_CONNECTIONS_CLOSE_SECS)
             relayed = (there.received_bytes + back.received_bytes) / ((time.monotonic() - began) * SLOW_MBIT * 1e6 / 8)
@@ -234,7 +234,7 @@ def _grow_state(member: Machine) -> None:
     """Earlier policies stay in the state, as its history."""
     for _ in range(10):
         _set_policy(member, policies.incompressible())
-        member.run("rm -f size.hsfull; hsraft snapshot save size.hsfull")
+        member.run("rm -f size.hsfull; hsraft backup save size.hsfull")
         if member.file("/root/size.hsfull").stat().st_size >= BACKUP_BYTES:
             return
     raise ScenarioError(f"ten policies do not make a backup of {BACKUP_BYTES} bytes")
@@ -248,7 +248,7 @@ def configure_backups(member: Machine, endpoint: str) -> None:
     member.configure("cluster", settings)
     member.file(SERVICE_ENVIRONMENT).write_text("AWS_ACCESS_KEY_ID=test\nAWS_SECRET_ACCESS_KEY=test\n")
     member.file(SERVICE_ENVIRONMENT).chmod(0o600)
-    member.run("hsraft configtest && hsraft restart")
+    member.run("hsraft configtest && hsraft member restart")
 
 
 def verify_backups(member: Machine, within_secs: int = 120) -> None:

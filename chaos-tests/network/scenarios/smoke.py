@@ -57,5 +57,5 @@ def run(context: Context) -> None:
             Probe(newcomer, client.tailnet_address(), OPEN_PORT).expect(client)
     cluster.wait_until_healthy(tailnet.members)
     results.count("acknowledged writes that are lost", writer.count_lost(tailnet.members), goal=0)
-    status = partial(tailnet.victim.attempt, "hsraft snapshot agent status")
+    status = partial(tailnet.victim.attempt, "hsraft backup status")
     wait_until("the bucket has a backup", lambda: it.stdout if (it := status()).returncode else None, MOVED_SECS, 1)

@@ -63,7 +63,7 @@ def run(context: Context) -> None:
     faults.install_clock(members[0])
     faults.move_to_small_volume(members[0], context.cleanup)
     cluster.settle(lab, members, ACROSS_CLOUDS)
-    relay.run(members[0].run(f"hsraft relays create {relay.name}"))
+    relay.run(members[0].run(f"hsraft cluster relays create {relay.name}"))
     soak, growth = _Soak(context, members), Growth(members, context.logs / "growth.csv")
     soak.workload.clients[3].choose_relay_among([relay, members[1]])
 
@@ -88,7 +88,7 @@ def run(context: Context) -> None:
     results.count("panics", sum(journal.count("panicked") for journal in journals), goal=0)
     for member in members:
         _judge_growth(context, growth, member, was_restarted=member in soak.restarted)
-    members[0].run("hsraft verify --cluster && hsraft audit verify && hsraft snapshot agent status")
+    members[0].run("hsraft cluster verify --cluster && hsraft cluster audit verify && hsraft backup status")
     verify_backups(members[1], within_secs=900)
 
 

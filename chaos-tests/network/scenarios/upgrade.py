@@ -23,7 +23,7 @@ def run(context: Context) -> None:
     old, new = context.lab.options.old_package, context.lab.options.package
     assert old is not None, "run.py requires --old-deb for this scenario"
     members = cluster.form(context.lab, 3, old)
-    members[0].run("rm -f before-upgrade.hsrbak; hsraft snapshot save before-upgrade.hsrbak")
+    members[0].run("rm -f before-upgrade.hsrbak; hsraft backup save before-upgrade.hsrbak")
     writer = Writer()
     for walk, package in (("upgrade", new), ("rollback", old)):
         began = time.monotonic()
@@ -32,7 +32,7 @@ def run(context: Context) -> None:
             context.results.seconds(f"longest pause, {walk}", writer.longest_pause(members, began))
         context.results.count(f"failed writes at members that were not restarting, {walk}", failed)
         context.results.count(f"acknowledged writes that are lost, {walk}", writer.count_lost(members), goal=0)
-        members[0].run("hsraft verify --cluster")
+        members[0].run("hsraft cluster verify --cluster")
 
 
 def run_under_load(context: Context) -> None:
@@ -46,8 +46,8 @@ def run_under_load(context: Context) -> None:
         began = time.monotonic()
         with writer.steadily(members), workload.watching_traffic(RELAYED_GAP_SECS):
             if package is None:
-                members[0].run("hsraft upgrade finalize --now --force")
-                require(members[0].run("hsraft upgrade status"), "nothing to finalize")
+                members[0].run("hsraft cluster upgrade finalize --now --force")
+                require(members[0].run("hsraft cluster upgrade status"), "nothing to finalize")
             else:
                 failed = sum(_replace_program(members, member, package, writer) for member in members)
                 results.count("failed writes at members that were not restarting", failed, goal=0)
@@ -55,7 +55,7 @@ def run_under_load(context: Context) -> None:
             results.seconds("until a revocation is enforced", workload.time_revocation(members[0]), REVOCATION_SECS)
             results.seconds(f"longest pause of writes, {step}", writer.longest_pause(members, began))
         results.count("acknowledged writes that are lost", writer.count_lost(members), goal=0)
-        members[0].run("hsraft verify --cluster")
+        members[0].run("hsraft cluster verify --cluster")
     workload.report()
 
 
@@ -66,7 +66,7 @@ def run_with_faults(context: Context) -> None:
     members = cluster.form(context.lab, 3, old)
     for member in members:
         member.configure("cluster", f"  snapshot_every: {SNAPSHOT_EVERY}\n")
-        member.run("hsraft restart")
+        member.run("hsraft member restart")
     cluster.settle(context.lab, members, ACROSS_CLOUDS)
     writer = Writer()
     for walk, package in (("upgrade", new), ("rollback", old)):
@@ -77,7 +77,7 @@ def run_with_faults(context: Context) -> None:
                     _disturb(context, members, member, members[-1], writer)
                     _disturb(context, members, members[-1], member, writer)
         results.count(f"acknowledged writes that are lost, {walk}", writer.count_lost(members), goal=0)
-        members[0].run("hsraft verify --cluster")
+        members[0].run("hsraft cluster verify --cluster")
 
 
 def _disturb(context: Context, members: Sequence[Machine], leader: Machine, other: Machine, writer: Writer) -> None:
@@ -111,15 +111,12 @@ def _snapshots_installed(member: Machine) -> int:
 
 
 def join_older_cluster(context: Context) -> None:
-    """A member older than 0.2.0 cannot dial the new machine back."""
     members = cluster.form(context.lab, 3, context.lab.options.old_package)
     first, *_, last = members
-    last.run("hsraft leave --force")
+    last.run("hsraft member leave --force")
     last.wipe()
     last.install(context.lab.options.package)
-    output = last.run(f"{cluster.new_join_line(first)} --advertise {last.host.address}")
-    if "hsraft 0.1." in first.run("hsraft --version"):
-        require(output, "cannot check this host's address")
+    last.run(f"{cluster.new_join_line(first)} --advertise {last.host.address}")
     cluster.wait_for_voters(members, 3)
     cluster.wait_until_healthy(members)
     context.results.say("the join succeeds")
@@ -129,7 +126,7 @@ def _replace_program(members: Sequence[Machine], member: Machine, package: Path,
     """Returns how many writes failed at the other members meanwhile."""
     began, program_before = time.monotonic(), _running_program(member)
     member.install(package)
-    member.run("hsraft restart")
+    member.run("hsraft member restart")
     if _running_program(member) == program_before:
         raise ScenarioError(f"{member.name} runs the same program as before it got {package.name}")
     # Each program must both lead and follow the other one.

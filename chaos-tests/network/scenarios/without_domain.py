@@ -39,7 +39,7 @@ def run(context: Context) -> None:
     third.run(join)
     cluster.settle(context.lab, members, ACROSS_CLOUDS)
     require(second.run("hsraft status"), f"while hs1 ({first.host.address}) is down")
-    third.run("hsraft check net,dns,certs")
+    third.run("hsraft member check net,dns,certs")
     began = time.monotonic()
     first.run("systemctl stop hsraft")
     await_change(second, clients)
@@ -55,16 +55,16 @@ def run(context: Context) -> None:
         require(member.run("hsraft configtest"), f"may cut off 2 nodes whose login server is {url}")
         member.file(CONFIG).write_text(re.sub("extra_urls: .*", f'extra_urls: ["{url}"]', text))
         member.configure("cluster", f"  certificate_name: {SERVER_NAME}\n")
-        member.run("hsraft restart")
+        member.run("hsraft member restart")
         if member is first:
-            member.run("hsraft cert set --cert fullchain.pem --key privkey.pem")
+            member.run("hsraft cluster cert set --cert fullchain.pem --key privkey.pem")
     source.restart()
     await_change(second, clients)
     newcomer = context.start_client(3, third)
     newcomer.log_in(third)
     for client in (source, newcomer):
         Probe(client, probe.address, PORT).expect(destination)
-    results.say(second.run("hsraft urls; hsraft status"))
+    results.say(second.run("hsraft cluster urls; hsraft status"))
     if (urls := [node["url"] for node in second.get("/cluster/urls")["nodes"]]) != [url, url]:
         raise ScenarioError(f"two nodes have the old URL, not {urls}")
     destination.log_in(third, "--force-reauth")

@@ -61,8 +61,8 @@ def _clock_ahead(reboots: bool, tailnet: Tailnet) -> Iterator[None]:
     time.sleep(NAMED_SECS)
     faults.set_clock(victim, 0)
     results.count("full backups that were deleted", len(backups - _full_backups(victim)), goal=0)
-    require(victim.run("hsraft clock status"), "not ahead")
-    victim.run(f"hsraft preauthkeys create --user alice && hsraft snapshot verify {BACKUPS}")
+    require(victim.run("hsraft cluster clock status"), "not ahead")
+    victim.run(f"hsraft preauthkeys create --user alice && hsraft backup verify {BACKUPS}")
 
 
 @contextmanager
@@ -86,10 +86,10 @@ def _old_copy(tailnet: Tailnet) -> Iterator[None]:
     tailnet.network.heal()
     yield
     require(victim.run(f"cat {DATA}/quarantine.txt"), "old copy", "--replace hs1")
-    token = tailnet.others[0].run_in_terminal("hsraft token create --name hs1")
+    token = tailnet.others[0].run_in_terminal("hsraft member token create --name hs1")
     line = printed_line(token, "hsraft join")
     victim.run(
-        f"systemctl stop hsraft; hsraft data set-aside && {line}{'' if '--replace' in line else ' --replace hs1'}"
+        f"systemctl stop hsraft; hsraft member data set-aside && {line}{'' if '--replace' in line else ' --replace hs1'}"
     )
     cluster.wait_for_voters(tailnet.others, len(tailnet.members))
     _take_snapshot(tailnet)

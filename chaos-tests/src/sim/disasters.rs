@@ -264,7 +264,12 @@ impl Simulation<'_> {
         let sealing = SealingKey::new(&entropy);
         let command = Command::Found {
             cluster_id: "forger".into(),
-            member: Member { id: MemberId(1), name: "forger".into(), ..Member::default() },
+            member: Member {
+                id: MemberId(1),
+                name: "forger".into(),
+                feature_level: state_machine::FEATURE_LEVEL,
+                ..Member::default()
+            },
             settings: Settings::default(),
             secrets: vec![("noise".into(), sealing.seal("noise", &[1; 32], &entropy))],
         };

@@ -405,14 +405,15 @@ impl ProcessCluster {
     }
 
     /// The arguments that make what is left in the folder of a stopped member a cluster of one.
-    pub async fn recovery(&self, member: usize) -> Result<[String; 8]> {
+    pub async fn recovery(&self, member: usize) -> Result<[String; 9]> {
         let data = self.members[member].data().display().to_string();
-        let plan = self.word(member, &["recover", "plan", "--survivor", &data, "-o", "json"]).await?;
+        let plan = self.word(member, &["cluster", "recover", "plan", "--survivor", &data, "-o", "json"]).await?;
         let rows: Value = serde_json::from_str(&plan).with_context(|| format!("the plan is JSON: {plan}"))?;
         let best = rows.as_array().and_then(|rows| rows.iter().find(|row| row["best"] == true));
         let last = best.and_then(|row| row["last_log"].as_u64());
         let last = last.with_context(|| format!("the plan names the last log index: {plan}"))?.to_string();
         let words = [
+            "cluster",
             "recover",
             "--force-new-cluster",
             "--data-dir",

@@ -16,26 +16,23 @@ use tokio::{
 };
 
 /// The files of a release, and the commands that printed them.
-const OUTPUTS: [(&str, &str); 11] = [
+const OUTPUTS: [(&str, &str); 12] = [
     ("apikeys.json", "apikeys list -o json"),
-    ("federated-identities.json", "federated-identities list -o json"),
+    ("client-id.json", "settings get oidc.client_id -o json"),
+    ("federated-identities.json", "oauth-clients federated list -o json"),
     ("keys.json", "preauthkeys list -o json"),
-    ("lock.json", "lock status -o json"),
+    ("lock.json", "nodes lock status -o json"),
     ("nodes.json", "nodes list -o json"),
     ("oauth-clients.json", "oauth-clients list -o json"),
     ("policy.json", "policy get"),
-    ("relays.json", "relays list -o json"),
+    ("relays.json", "cluster relays list -o json"),
     ("search-domains.json", "settings get dns.search_domains -o json"),
     ("services.json", "services list -o json"),
     ("users.json", "users list -o json"),
 ];
 
-/// Mistakes in the document of 4bdd5f8, which was not yet derived from the types.
-const NEVER_EXISTED: [&str; 3] = [
-    "patch /api/v2/tailnet/{}/dns/split-dns request.corp.example.com",
-    "put /api/v2/tailnet/{}/dns/split-dns request.corp.example.com",
-    "post /api/v1/cluster/import request.batch",
-];
+/// Only the routes and metrics of the newest release bind.
+const NEWEST: &str = "chaos-tests/released/bc28ab5";
 
 #[tokio::test]
 async fn data_directories_give_the_released_output() {
@@ -52,7 +49,7 @@ async fn backups_restore_the_released_output() {
         let folder = unpack(&release).await;
         std::fs::remove_dir_all(folder.path().join("data")).unwrap();
         std::fs::copy(release.join("recovery-key.txt"), folder.path().join("key.txt")).unwrap();
-        let restore = format!("snapshot restore {backup} --data-dir data --name one --recovery-key-file key.txt");
+        let restore = format!("backup restore {backup} --data-dir data --name one --recovery-key-file key.txt");
         hsraft(folder.path(), &restore).await.unwrap();
         let _member = serve(folder.path()).await;
         // A restore revokes all join tokens, and with them the relay hosts that have not joined.
@@ -69,12 +66,10 @@ fn metrics_keep_their_names_and_types() {
     let has_type = |name: &str, kind: &str| {
         second_cell(name).is_some_and(|cell| cell == kind || second_cell(cell.trim_matches('`')) == Some(kind))
     };
-    for release in releases() {
-        let metrics = harness::read_text(&release.join("metrics.txt"));
-        assert!(metrics.lines().count() > 50, "{release:?}: the list is cut off");
-        for (name, kind) in metrics.lines().map(|line| line["# TYPE ".len()..].split_once(' ').unwrap()) {
-            assert!(has_type(name, kind), "{release:?}: the {kind} {name} is gone");
-        }
+    let metrics = harness::read_text(&repository().join(NEWEST).join("metrics.txt"));
+    assert!(metrics.lines().count() > 50, "the list is cut off");
+    for (name, kind) in metrics.lines().map(|line| line["# TYPE ".len()..].split_once(' ').unwrap()) {
+        assert!(has_type(name, kind), "the {kind} {name} is gone");
     }
 }
 
@@ -82,13 +77,12 @@ fn metrics_keep_their_names_and_types() {
 async fn the_api_keeps_its_routes_parameters_and_fields() {
     let current = harness::read_text(&repository().join("admin/openapi.json"));
     let current = surface(&serde_json::from_str(&current).unwrap());
-    for release in releases() {
-        let text = Command::new("gzip").arg("-dc").arg(release.join("openapi.yaml.gz")).output().await.unwrap().stdout;
-        let released = surface(&api::yaml::parse(std::str::from_utf8(&text).unwrap()).unwrap());
-        assert!(released.len() > 50, "{release:?}: only {released:#?}");
-        let missing = Vec::from_iter(released.difference(&current).filter(|it| !NEVER_EXISTED.contains(&it.as_str())));
-        assert!(missing.is_empty(), "{release:?}: programs may use these: {missing:#?}");
-    }
+    let file = repository().join(NEWEST).join("openapi.yaml.gz");
+    let text = Command::new("gzip").arg("-dc").arg(file).output().await.unwrap().stdout;
+    let released = surface(&api::yaml::parse(std::str::from_utf8(&text).unwrap()).unwrap());
+    assert!(released.len() > 50, "only {released:#?}");
+    let missing = Vec::from_iter(released.difference(&current));
+    assert!(missing.is_empty(), "programs may use these: {missing:#?}");
 }
 
 /// Each operation, and each parameter and field of its request and of its successful reply.
@@ -165,7 +159,7 @@ fn releases() -> Vec<PathBuf> {
     let folder = repository().join("chaos-tests/released");
     let names = world::real::world().disk.list(&folder).unwrap();
     let releases = Vec::from_iter(names.into_iter().map(|name| folder.join(name)).filter(|path| path.is_dir()));
-    assert!(releases.len() >= 4, "{releases:?}");
+    assert!(releases.len() >= 5, "{releases:?}");
     releases
 }
 

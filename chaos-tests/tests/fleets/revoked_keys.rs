@@ -1,6 +1,6 @@
 //! Requests with revoked keys wait at a real member until its partition heals.
 //!
-//! `admin/src/access/revocation_tests.rs` has the same for every body, for gRPC and for an older feature level.
+//! `admin/src/access/revocation_tests.rs` has the same for every body and for gRPC.
 
 use chaos_tests::{
     harness::api::ApiClient,
@@ -59,7 +59,8 @@ async fn a_revoked_key_gets_nothing_when_a_partition_heals() {
         }));
         let healing = async {
             // This read waits for a quorum too, and then shows that the member has missed the revocation.
-            let known = cluster.ask_by_command(victim, &["audit", "tail", "-n", "1", "-o", "json"]).await.unwrap();
+            let known =
+                cluster.ask_by_command(victim, &["cluster", "audit", "tail", "-n", "1", "-o", "json"]).await.unwrap();
             assert!(
                 serde_json::from_str::<Value>(&known).unwrap()[0]["number"].as_u64().unwrap()
                     < last_entry.as_u64().unwrap()

@@ -56,9 +56,6 @@ fn what_clients_ask_for_passes_the_throttle() {
         "control/presence.rs",
         "control/reports.rs",
         // Tasks of the member, at their own pace.
-        "control/client_updates.rs",
-        "control/elapse.rs",
-        "control/member_loss.rs",
         "control/router_probes.rs",
         "login/offboarding.rs",
     ];

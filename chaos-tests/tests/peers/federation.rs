@@ -54,7 +54,7 @@ async fn a_job_joins_with_its_id_token() {
     })
     .await;
 
-    tailnet.hsraft(&["federated-identities", "delete", "--id", &identity.id]).await;
+    tailnet.hsraft(&["oauth-clients", "federated", "delete", "--id", &identity.id]).await;
     let printed = identity.up(&jobs[0], "job0", &tailnet.url(), &token, "tag:ci").await.unwrap_err();
     assert!(printed.contains("no federated identity has this client id"), "{printed}");
     jobs[1].ping(&jobs[2].address().await).await;
@@ -108,9 +108,11 @@ async fn an_unreachable_issuer_needs_cached_or_stored_keys() {
 
     let file = tailnet.cluster.root().join("jwks.json");
     tailnet.cluster.world.disk.write(&file, issuer.keys.to_string().as_bytes()).unwrap();
-    tailnet.hsraft(&["federated-identities", "update", "--id", &identity.id, "--jwks", file.to_str().unwrap()]).await;
+    tailnet
+        .hsraft(&["oauth-clients", "federated", "update", "--id", &identity.id, "--jwks", file.to_str().unwrap()])
+        .await;
     join_at(1).await.unwrap();
-    let listed = tailnet.hsraft(&["federated-identities", "list"]).await;
+    let listed = tailnet.hsraft(&["oauth-clients", "federated", "list"]).await;
     assert!(["(stored keys)", "runner=hosted", &identity.audience].iter().all(|it| listed.contains(it)), "{listed}");
 }
 
@@ -166,7 +168,7 @@ struct Identity {
 impl Identity {
     async fn create(tailnet: &Tailnet, issuer: &Issuer) -> Identity {
         let line = format!(
-            "federated-identities create --issuer {} --subject repo:acme/app:* --claim runner=hosted --scope auth_keys \
+            "oauth-clients federated create --issuer {} --subject repo:acme/app:* --claim runner=hosted --scope auth_keys \
              --tag tag:ci -o json",
             issuer.url
         );

@@ -71,7 +71,7 @@ async fn drill(lab: &Lab, words: &[&str]) -> (i32, Value) {
 
 /// Runs a drill to its end; its exit code and report.
 async fn run_once(lab: &Lab, words: &[&str]) -> (i32, Value) {
-    let (dir, mut all) = (lab.dir(), vec!["drill", "run"]);
+    let (dir, mut all) = (lab.dir(), vec!["cluster", "drill", "run"]);
     all.extend(words);
     all.extend(["--lab", &dir, "--steady", "2s", "--yes"]);
     lab.json(&all).await
@@ -126,7 +126,7 @@ async fn drills_break_heal_and_judge() {
     hsraft(&["lab", "status", "--dir", &dir]).await;
 
     // Every run left a record; the last is shown as a page.
-    let page = hsraft(&["drill", "report", "--lab", &dir, "-o", "html"]).await;
+    let page = hsraft(&["cluster", "drill", "report", "--lab", &dir, "-o", "html"]).await;
     assert!(page.contains("ABORTED") && page.contains("<svg"), "{page}");
 }
 

@@ -197,7 +197,7 @@ async fn a_shell_waits_for_a_person() {
     // The question shows up at another member than the one that holds the connection, and is answered there.
     let deadline = Instant::now() + Duration::from_secs(60);
     let id = loop {
-        let printed = cluster.ask_by_command(2, &["ssh", "list", "-o", "json"]).await.unwrap();
+        let printed = cluster.ask_by_command(2, &["auth", "ssh", "list", "-o", "json"]).await.unwrap();
         let checks: serde_json::Value = serde_json::from_str(&printed).unwrap();
         let waiting = checks.as_array().into_iter().flatten().find(|check| check["state"] == "waiting");
         if let Some(check) = waiting {
@@ -207,7 +207,7 @@ async fn a_shell_waits_for_a_person() {
         assert!(Instant::now() < deadline, "nobody asks; logs:\n{}", cluster.logs());
         tokio::time::sleep(Duration::from_millis(200)).await;
     };
-    cluster.ask_by_command(2, &["ssh", "approve", &id]).await.unwrap();
+    cluster.ask_by_command(2, &["auth", "ssh", "approve", &id]).await.unwrap();
     let ended =
         tokio::time::timeout(Duration::from_secs(60), held.wait_with_output()).await.expect("it goes on").unwrap();
     let actual = String::from_utf8_lossy(&ended.stderr).into_owned();

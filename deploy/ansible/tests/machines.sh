@@ -101,8 +101,8 @@ play() { # what ansible-playbook is told besides the inventory; its exit code
 }
 recap() { sed -n '/^PLAY RECAP/,$p' "$work/play.log"; }
 changed() { recap | awk -F 'changed=' 'NF > 1 { sum += $2 + 0 } END { print sum + 0 }'; }
-voters() { machines sh "$1" 'hsraft members -o json' | jq '[.members[] | select(.role == "voter" and .state != "unreachable")] | length'; }
-answering() { machines sh "$1" 'hsraft members -o json' | jq '[.members[] | select(.state != "unreachable")] | length'; }
+voters() { machines sh "$1" 'hsraft member list -o json' | jq '[.members[] | select(.role == "voter" and .state != "unreachable")] | length'; }
+answering() { machines sh "$1" 'hsraft member list -o json' | jq '[.members[] | select(.state != "unreachable")] | length'; }
 
 make_base
 make_certificate
@@ -134,10 +134,10 @@ echo "hsraft_relays: { hosts: { hs5: { ansible_host: $MACHINES_NET.5 } } }" >>"$
 play "$here/hsraft.yml" --limit hs5 -e '{"hsraft_relay_arguments": ["--listen", "0.0.0.0:22"]}' && fail "a relay on a port in use"
 grep -q 'cannot listen on' "$work/play.log" || fail "the reason why the relay host did not join is missing"
 play "$here/hsraft.yml" --limit hs5 || fail "a relay host"
-[ "$(machines sh hs2 'hsraft relays list -o json' | jq -r '.[].state')" = up ] || fail "the relay host is not up"
+[ "$(machines sh hs2 'hsraft cluster relays list -o json' | jq -r '.[].state')" = up ] || fail "the relay host is not up"
 play "$here/hsraft.yml" --limit hs5 || fail "the second run for a relay host"
 [ "$(changed)" = 0 ] || fail "the second run changed the relay host"
-machines sh hs1 'hsraft relays delete hs5'
+machines sh hs1 'hsraft cluster relays delete hs5'
 machines destroy hs5
 say "a relay host joined"
 
@@ -198,11 +198,11 @@ sed -i 's/^Version: .*/&.later/' "$work/later/DEBIAN/control"
 package=$work/later.deb
 dpkg-deb --root-owner-group -Znone -b "$work/later" "$package" >/dev/null
 write_inventory hs1 hs2 hs3 hs4
-before=$(machines sh hs1 'hsraft members -o json' | jq -c '[.members[] | {name, incarnation}] | sort')
+before=$(machines sh hs1 'hsraft member list -o json' | jq -c '[.members[] | {name, incarnation}] | sort')
 play "$here/hsraft.yml" || fail "the upgrade"
 touch "$work/stop"
 wait "$writer"
-after=$(machines sh hs1 'hsraft members -o json' | jq -c '[.members[] | {name, incarnation}] | sort')
+after=$(machines sh hs1 'hsraft member list -o json' | jq -c '[.members[] | {name, incarnation}] | sort')
 [ "$(jq -n --argjson a "$before" --argjson b "$after" '[$a, $b] | transpose | map(select(.[0].incarnation + 1 == .[1].incarnation)) | length')" = 4 ] ||
     fail "not every member restarted once: $before $after"
 for name in hs1 hs2 hs3 hs4; do
@@ -242,7 +242,7 @@ fi
 machines sh hs1 'tee key.txt </root/hsraft-recovery-key.txt' >"$work/key.txt"
 machines sh hs1 'hsraft users list -o json' >"$work/users"
 # shellcheck disable=SC2016 # expanded on the machine
-machines sh hs1 'until hsraft snapshot verify --restore-dry-run --recovery-key-file key.txt >/dev/null 2>&1; do
+machines sh hs1 'until hsraft backup verify --restore-dry-run --recovery-key-file key.txt >/dev/null 2>&1; do
     [ $SECONDS -lt 180 ] || exit 1; sleep 1; done' || fail "no backup has the recovery key"
 for name in hs1 hs2 hs3 hs4; do machines destroy $name; done
 machines up hs1 hs2 hs3

@@ -25,7 +25,7 @@
 //! | [`login_url`] | which of the server's URLs a node uses |
 //! | [`misc`] | the rest of `/machine/…` |
 //! | [`atlas`], [`rounds`] | recompute the atlas, and pass it on to the map streams that it concerns |
-//! | [`presence`], [`member_loss`], [`elapse`] | report which nodes are connected, and what has expired |
+//! | [`presence`] | reports which nodes are connected |
 //! | [`placement`], [`draining`] | move clients to other members |
 //! | [`delivery`] | reports up to which revision clients have their maps |
 //! | [`router_probes`], [`duplicated_nodes`] | find failed routers and cloned machines |
@@ -34,12 +34,10 @@ pub mod atlas;
 pub mod body;
 mod c2n;
 pub(crate) mod client_notices;
-pub(crate) mod client_updates;
 pub mod connection;
 pub(crate) mod delivery;
 pub(crate) mod draining;
 pub(crate) mod duplicated_nodes;
-pub(crate) mod elapse;
 pub mod first_maps;
 mod host_loss;
 pub mod isolation;
@@ -48,7 +46,6 @@ pub(crate) mod live_questions;
 mod lock;
 pub(crate) mod login_url;
 mod map;
-pub(crate) mod member_loss;
 mod misc;
 pub mod noise;
 pub mod offered_services;
@@ -139,8 +136,8 @@ pub struct Control {
     pub name: String,
     noise_private: Zeroizing<[u8; 32]>,
     noise_public: MachineKey,
-    /// What access tokens of `/api/v2` are signed with.
-    pub token_key: [u8; 32],
+    /// See `admin::RouterOptions::request_id_key`.
+    pub request_id_key: [u8; 32],
     challenge: ChallengeKey,
 }
 
@@ -208,7 +205,7 @@ impl Control {
         let challenge = ChallengeKey(noise::public_key(&parts.entropy.bytes()).0);
         Control {
             noise_public: noise::public_key(&parts.noise_private),
-            token_key: crate::process::keys::derived(&parts.noise_private, "hsraft access tokens 1"),
+            request_id_key: crate::process::keys::derived(&parts.noise_private, "hsraft access tokens 1"),
             drain: CancellationToken::new(),
             departure: Arc::default(),
             streams: Arc::default(),

@@ -14,6 +14,7 @@
 //! | [`config`] | from Headscale's file format to [`Options`] |
 //! | [`settings`] | applies the edits in this member's files to the cluster |
 //! | [`control`] | Tailscale's control protocol: registration, map streams, presence, placement of clients |
+//! | [`leader`] | the leader's tasks: expiries, lost members, updates of clients |
 //! | [`login`] | OpenID Connect, and the pages that a client sends people to |
 //! | [`stored_options`] | options that the cluster stores in place of the files |
 //! | [`relay`] | the embedded DERP relay, and external DERP regions |
@@ -33,6 +34,7 @@ mod certificates;
 pub mod config;
 pub mod control;
 mod host;
+mod leader;
 mod listen;
 mod login;
 mod monitor;

@@ -10,7 +10,7 @@ use health::{
 };
 use limits::offload::Queue;
 use raft::Cluster;
-use state_machine::{Command, Feature, Finding, Incident, Revision, State, Timestamp, findings};
+use state_machine::{Command, Finding, Incident, Revision, State, Timestamp, findings};
 use tokio::time::{Instant, sleep};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -82,7 +82,7 @@ pub async fn record_findings(cluster: Cluster, name: String) {
     loop {
         sleep(LOOK_EVERY).await;
         let state = cluster.latest();
-        if !state.has(Feature::HealthHistory) || !cluster.quorum().can_commit() {
+        if !cluster.quorum().can_commit() {
             leading = None;
             continue;
         }

@@ -3,7 +3,6 @@
 pub(crate) mod activity_log;
 mod log_lines;
 pub(crate) mod metrics;
-mod renamed_modules;
 
 use std::io::IsTerminal;
 
@@ -68,12 +67,12 @@ pub fn start_logging(filter: &str, format: LogFormat) -> LogFilter {
 }
 
 /// The engine tells at `info` what it does with every message, and at `warn` each heartbeat a silent member did not
-/// answer, which we tell once (control/member_loss.rs). Who wants that names it in the filter.
+/// answer, which we tell once (leader/member_loss.rs). Who wants that names it in the filter.
 fn with_quiet_engine(filter: &str) -> String {
     // That it stopped is no error of whoever appends to it; why it did is told elsewhere.
     const QUIET: &str = ",openraft=error,openraft::raft::stream_append=off";
     let quiet = if filter.contains("openraft") { "" } else { QUIET };
     // The S3 client logs each retry; the backup agent reports the failure once an hour.
     let bucket = if filter.contains("object_store") { "" } else { ",object_store=error" };
-    format!("{}{quiet}{bucket}", renamed_modules::with_current_names(filter))
+    format!("{filter}{quiet}{bucket}")
 }

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use admin::settings::values::{DERP_PATHS, key_of};
+use admin::settings::values::key_of;
 use api::settings::{ReloadRequest, SettingsReport};
-use state_machine::Feature;
 
 use crate::{
     certificates::{client_certificate, tls},
-    config::replicated::shared_settings,
     options::Options,
     server::Server,
 };
@@ -37,13 +35,6 @@ impl Server {
         for key in new.oidc.iter().flat_map(|oidc| &oidc.misspelled) {
             report.not_applied.push(format!("the oidc rules ({key} is unknown; see: hsraft configtest)"));
         }
-        // What the cluster cannot store yet comes from the files as they were at the start.
-        let (state, [old, now]) = (self.cluster().latest(), [&self.options, new].map(shared_settings));
-        let waiting = [
-            ("oidc", old.oidc != now.oidc && !state.has(Feature::SharedSignInRules)),
-            (DERP_PATHS, old.derp_overrides != now.derp_overrides && !state.has(Feature::DerpOverrides)),
-        ];
-        report.needs_restart.extend(waiting.into_iter().filter(|(_, waits)| *waits).map(|(key, _)| key.to_owned()));
         if !request.dry_run {
             self.reload_certificates(new, &mut report);
             self.records_file.send_replace(new.extra_records_path.clone());

@@ -1,6 +1,7 @@
 //! One member: start, serve, drain.
 
 mod error;
+mod raise;
 pub mod restart;
 mod startup;
 pub mod tasks;
@@ -61,8 +62,6 @@ pub struct Server {
     pub(crate) settings: Arc<SettingsSync>,
     /// Which file of extra records is watched.
     pub(crate) records_file: watch::Sender<Option<PathBuf>>,
-    /// As it was started.
-    pub(crate) options: Options,
     pub(crate) world: World,
     tasks: TaskTracker,
     closing: ShutdownSignals,
@@ -88,7 +87,7 @@ impl Server {
     }
 
     async fn assemble(options: Options, world: World) -> Result<Server, StartError> {
-        let options = Box::pin(crate::host::public_address::confirm_before_join(options, &world, || ())).await?;
+        let options = Box::pin(crate::host::public_address::confirm_before_join(options, &world)).await?;
         // From here on, nothing reads this host's clock alone.
         let clock = ClusterClock::new(world.clock.clone());
         let world = World { clock: Arc::new(clock.clone()), ..world };
@@ -104,6 +103,7 @@ impl Server {
         let cluster = Cluster::start_with_clock(raft_options(&options, facts, &world), &world, clock).await?;
         options.service_manager.set_status("waiting for the cluster's state from another member");
         let noise_private = noise_key(&cluster).await?;
+        raise::wait(&cluster, &options, &world).await?;
         cluster.metrics().register(&registry)?;
         let settings = SettingsSync::new(&cluster, &options, world.disk.clone(), &metrics);
 
@@ -179,7 +179,6 @@ impl Server {
             files,
             registry,
             limits: options.limits,
-            options,
             world,
             tasks,
             closing,

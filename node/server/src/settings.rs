@@ -91,8 +91,7 @@ impl SettingsSync {
     /// Applies the edits that wait for a quorum or a feature level, and keeps the list of the others current.
     pub async fn follow(&self) {
         let (mut states, mut must_retry) = (self.cluster.watch(), self.must_retry.subscribe());
-        let inputs =
-            |it: &State| (it.settings().clone(), baseline::versions(it), it.derp_regions().clone(), it.feature_level());
+        let inputs = |it: &State| (it.settings().clone(), baseline::versions(it), it.derp_regions().clone());
         loop {
             let seen = inputs(&states.borrow());
             self.update(false, |_| ()).await;

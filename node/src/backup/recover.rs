@@ -66,6 +66,7 @@ pub async fn recover(
         let text = format!("{loss}\nto accept this loss, pass --acknowledge-data-loss");
         return Err(Problem::of(&codes::RECOVER_UNCONFIRMED, text));
     }
+    let appointments = super::raise::prepare(&left.state, &args.admins, args.rehearsal, output)?;
     output.notice(&loss);
     let replaces = match args.rehearsal {
         true => Predecessors::rehearsal(),
@@ -75,7 +76,7 @@ pub async fn recover(
         Some((_, address)) => format!("the member keeps its public address {address}; if that has changed"),
         None => "behind NAT".to_owned(),
     };
-    let settled = raft::backup::recover(left, replaces, world).await.map_err(failed)?;
+    let settled = raft::backup::recover(left, replaces, appointments, world).await.map_err(failed)?;
     archives.leave_note(settled.note.as_deref(), output).await;
     data::give_to_owner(&folder, world)?;
     output.done(&format!(

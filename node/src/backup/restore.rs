@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet, path::Path};
 use api::{cluster::ClockStatus, files, problem::Problem, systemd};
 use cli::{
     Output,
-    backup::{KeyArgs, RevocationKind},
+    backup::{AdminsArgs, KeyArgs, RevocationKind},
 };
 use raft::{
     World,
@@ -29,6 +29,7 @@ pub struct RestoreOptions {
     pub keep_revocations: Vec<RevocationKind>,
     pub rehearsal: bool,
     pub offline_peers_confirmed: bool,
+    pub admins: AdminsArgs,
     /// Where the continuous backups are, if a single file is restored.
     pub configured: Option<Location>,
 }
@@ -53,6 +54,7 @@ pub async fn restore(
     let now = Timestamp(world.clock.now_ms());
     let (Backup { mut state, term, source, .. }, sealing) =
         found.open_newest(&location.name, &RestoreKey::read(key, world)?, now, output)?;
+    let appointments = super::raise::prepare(&state, &options.admins, options.rehearsal, output)?;
     let is_file = Path::new(&location.name).is_file();
     match (is_file, &options.configured) {
         (true, Some(configured)) => archives = Archives::read(configured, &state, world).await,
@@ -72,7 +74,9 @@ pub async fn restore(
     }
     let (state, revocations) = match latest_state(&state, &archives, location) {
         Ok(latest) if is_file || options.at.is_some() => {
-            super::revocations::choose(state, latest, &options.keep_revocations, now, output)?
+            // Both at one level, at which every revocation can be repeated.
+            let latest = latest.clone().raised_to_serve();
+            super::revocations::choose(state.raised_to_serve(), &latest, &options.keep_revocations, now, output)?
         }
         Err(problem) if options.keep_revocations.iter().any(|kind| *kind != RevocationKind::None) => {
             return Err(problem);
@@ -90,7 +94,7 @@ pub async fn restore(
         }
     };
     let next = systemd::start_restored(&state.settings().server_url);
-    let restored = RestoredState { state, revocations, replaces, kept };
+    let restored = RestoredState { state, commands: [appointments, revocations].concat(), replaces, kept };
     let settled =
         raft::backup::restore_folder(data_dir, name, restored, term, &sealing, world).await.map_err(failed)?;
     archives.leave_note(settled.note.as_deref(), output).await;

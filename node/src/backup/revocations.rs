@@ -61,12 +61,6 @@ pub fn choose(
     let kept = state.keep_revocations(latest, |kind| is_named(kind) || confirmed.contains(&kind), now);
     match kept.failed.as_slice() {
         [] => Ok((kept.state, kept.commands)),
-        failed if state.feature_level() < state_machine::FEATURE_LEVEL => {
-            let warning =
-                |it: &state_machine::Revocation| format!("the backup's feature level cannot repeat this: {}", it.text);
-            output.warn(&Vec::from_iter(failed.iter().map(warning)));
-            Ok((kept.state, kept.commands))
-        }
         [first, ..] => {
             let text = format!(
                 "this revocation cannot be repeated: {}; nothing was changed; choose another time, or name the other \

@@ -82,14 +82,7 @@ pub async fn join(
             return Err(Problem::of(&codes::START_CERTIFICATE, text));
         }
         print_notice("checking that this host and the members can reach each other");
-        let warning = format!(
-            "warning: that member runs an older version and cannot check this host's address; if the members cannot \
-             reach {}, this member will not become a voter",
-            options.peer_advertise
-        );
-        options = public_address::confirm_before_join(options, world, || print_notice(&warning))
-            .await
-            .map_err(|error| problem(&error))?;
+        options = public_address::confirm_before_join(options, world).await.map_err(|error| problem(&error))?;
         if options.address_source == AddressSource::Learned {
             print_notice(&format!("the members reach this host at {}", options.peer_advertise));
         }

@@ -11,7 +11,7 @@ pub(super) async fn run(member: &Process, line: &str) -> String {
 }
 
 async fn definitions(member: &Process) -> [Value; 2] {
-    [json(member, &["services", "show", "svc:web"]).await, json(member, &["federated-identities", "list"]).await]
+    [json(member, &["services", "show", "svc:web"]).await, json(member, &["oauth-clients", "federated", "list"]).await]
 }
 
 /// Waits until the member has removed the attribute that expires.
@@ -36,7 +36,7 @@ async fn services_attributes_and_federated_identities_are_restored() {
     let restored = tempfile::tempdir().unwrap();
     let path = |name: &str| restored.path().join(name).display().to_string();
     fs::write(path("policy"), r#"{"tagOwners": {"tag:web": []}}"#).unwrap();
-    fs::write(path("key"), run(&member, "recovery-key create --force").await).unwrap();
+    fs::write(path("key"), run(&member, "key recovery create --force").await).unwrap();
     for line in [
         &format!("policy set --file {}", path("policy")),
         "users create alice",
@@ -45,22 +45,22 @@ async fn services_attributes_and_federated_identities_are_restored() {
         "nodes tag --identifier 1 --tags tag:web --force",
         "services create svc:web --port tcp:443 --tag tag:web --comment shop",
         "services approve svc:web web1",
-        "federated-identities create --issuer https://127.0.0.1:9 --subject ci:* --scope auth_keys --tag tag:web",
+        "oauth-clients federated create --issuer https://127.0.0.1:9 --subject ci:* --scope auth_keys --tag tag:web",
         "nodes attributes set web1 custom:kept 7 --expiration 1h --comment incident",
         "nodes attributes set web1 custom:brief true --expiration 5s",
-        &format!("snapshot save {}", path("backup")),
+        &format!("backup save {}", path("backup")),
     ] {
         run(&member, line).await;
     }
     let (defined, attributes) = (definitions(&member).await, attributes_after_expiry(&member).await);
     assert!(defined[0].to_string().contains("manual") && defined[1].to_string().contains("ci:*"), "{defined:?}");
     assert!(attributes.contains("custom:kept") && attributes.contains("incident"), "{attributes}");
-    assert_eq!(json(&member, &["snapshot", "inspect", &path("backup")]).await["services"], 1);
+    assert_eq!(json(&member, &["backup", "inspect", &path("backup")]).await["services"], 1);
     member.child.kill().await.unwrap();
 
     let restore = format!("--data-dir {} --name hs1 --recovery-key-file {}", path("data"), path("key"));
-    run(&member, &format!("snapshot restore {} {restore}", path("backup"))).await;
-    let export = format!("export --to headscale --db {}", path("headscale.sqlite"));
+    run(&member, &format!("backup restore {} {restore}", path("backup"))).await;
+    let export = format!("migrate export --to headscale --db {}", path("headscale.sqlite"));
     let mut member = Process::start(restored, &config, serve).await;
     member.wait_for_log(&["serving", "client_addr"]).await;
     assert_eq!(attributes_after_expiry(&member).await, attributes);

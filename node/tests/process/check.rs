@@ -7,7 +7,14 @@ use super::PROGRAM;
 fn check(arguments: &[&str]) -> Output {
     let home = tempfile::tempdir().unwrap();
     let mut command = std::process::Command::new(PROGRAM);
-    command.arg("check").args(arguments).env_clear().env("HOME", home.path()).current_dir(&home).output().unwrap()
+    command
+        .args(["member", "check"])
+        .args(arguments)
+        .env_clear()
+        .env("HOME", home.path())
+        .current_dir(&home)
+        .output()
+        .unwrap()
 }
 
 #[test]

@@ -20,7 +20,7 @@ impl Member {
         let config = format!("{}dns: {{magic_dns: false}}\n", BASE.replace("hs1", name));
         let (port, mut token) = (HeldPort::taken(), None);
         if let Some(at) = at {
-            token = Some(json(&at.process, &["token", "create"]).await);
+            token = Some(json(&at.process, &["member", "token", "create"]).await);
         }
         let command = |path: &Path| match &token {
             Some(token) => armed(members::join(token)(path), &port),
@@ -68,7 +68,7 @@ impl Member {
     async fn failed_index(&self, members: &str) -> String {
         let status = self.until(&["status"], &format!("{members} ended twice")).await;
         assert!(status.contains("create_user by") && status.contains("HSR-2026"), "{status}");
-        status.split("recover skip-entry ").nth(1).unwrap().chars().take_while(char::is_ascii_digit).collect()
+        status.split("cluster recover skip-entry ").nth(1).unwrap().chars().take_while(char::is_ascii_digit).collect()
     }
 }
 
@@ -77,7 +77,7 @@ async fn three_members_wait_at_the_entry_and_one_command_restores_writes() {
     let one = Member::start("hs1", None).await;
     let (two, three) = (Member::start("hs2", Some(&one)).await, Member::start("hs3", Some(&one)).await);
     one.until(&["status"], "quorum 2 of 3").await;
-    let refusal = one.process.word(&["recover", "skip-entry", "5"]).await.unwrap_err();
+    let refusal = one.process.word(&["cluster", "recover", "skip-entry", "5"]).await.unwrap_err();
     assert!(refusal.contains("does not wait"), "{refusal}");
     let before = json(&one.process, &["apikeys", "create"]).await;
 
@@ -93,7 +93,7 @@ async fn three_members_wait_at_the_entry_and_one_command_restores_writes() {
     three.until(&["apikeys", "list"], prefix).await;
     three.until(&["apikeys", "create"], "HSR-2026").await;
 
-    two.until(&["recover", "skip-entry", &index], "Skipped log entry").await;
+    two.until(&["cluster", "recover", "skip-entry", &index], "Skipped log entry").await;
     for member in [&one, &two, &three] {
         member.until(&["apikeys", "create"], "hskey-api-").await;
         member.until(&["apikeys", "list"], prefix).await;
@@ -101,7 +101,7 @@ async fn three_members_wait_at_the_entry_and_one_command_restores_writes() {
     // A new member gets the log without the entry.
     let four = Member::start("hs4", Some(&three)).await;
     four.until(&["apikeys", "list"], prefix).await;
-    assert_eq!(json(&four.process, &["verify", "--cluster"]).await["same"], true);
+    assert_eq!(json(&four.process, &["cluster", "verify", "--cluster"]).await["same"], true);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -114,10 +114,10 @@ async fn recover_stops_before_the_entry() {
     assert!(tokio::time::timeout(TIMEOUT, member.process.child.wait()).await.unwrap().unwrap().success());
 
     let data = member.process.file("data");
-    let plan = ["recover", "plan", "--survivor", data.to_str().unwrap()];
+    let plan = ["cluster", "recover", "plan", "--survivor", data.to_str().unwrap()];
     member.until(&plan, &format!("add --before {index}")).await;
     let last = (index.parse::<u64>().unwrap() - 1).to_string();
-    let recover = ["recover", "--force-new-cluster", "--data-dir", plan[3], "--acknowledge-data-loss"];
+    let recover = ["cluster", "recover", "--force-new-cluster", "--data-dir", plan[3], "--acknowledge-data-loss"];
     member.process.word(&[&recover[..], &["--before", &index, "--expect-last-log", &last]].concat()).await.unwrap();
     member.process =
         Process::start(member.process.folder, &member.config, |path| armed(serve(path), &member.port)).await;

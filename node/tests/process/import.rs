@@ -14,7 +14,11 @@ fn an_unknown_part_stops_the_import_unless_it_is_skipped() {
         rusqlite::Connection::open(home.path().join("db")).unwrap().execute_batch(&format!("{tables}; {sql}")).unwrap();
         let import = |flags: &[&str]| {
             let mut command = std::process::Command::new(PROGRAM);
-            command.args(["import", "--db", "db", "--dry-run"]).args(flags).env_clear().env("HOME", home.path());
+            command
+                .args(["migrate", "import", "--db", "db", "--dry-run"])
+                .args(flags)
+                .env_clear()
+                .env("HOME", home.path());
             let output = command.env("HSRAFT_SOCKET", "absent").current_dir(&home).output().unwrap();
             (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
         };

@@ -28,7 +28,7 @@ fn help_is_translated() {
 fn errors_are_translated_and_keep_their_details_and_codes() {
     for (line, expected) in [
         (UNREACHABLE, "该地址上没有成员响应"),
-        ("config migrate /nonexistent/config.yaml", "文件不存在"),
+        ("migrate config /nonexistent/config.yaml", "文件不存在"),
         ("nonexistent", "命令用法有误"),
     ] {
         let ((code, output, errors), (english_code, _, english)) = (run("zh_CN", line), run("C", line));

@@ -34,7 +34,7 @@ async fn joins(folder: TempDir, name: &str, more: &str, at: &Process) -> Process
 
 /// A process that joins in this folder.
 async fn joins_as(folder: TempDir, name: &str, role: &str, more: &str, at: &Process) -> Process {
-    let join_token = json(at, &["token", "create", "--name", name, "--role", role]).await;
+    let join_token = json(at, &["member", "token", "create", "--name", name, "--role", role]).await;
     let mut process = Process::start(folder, &config(name, more), join(&join_token)).await;
     process.wait_for_log(&["serving", "client_addr"]).await;
     process
@@ -89,7 +89,7 @@ async fn a_member_says_why_its_client_port_is_closed() {
     let page = until(&metrics, "/readyz/client_port", "[+]client_port ok").await;
     assert!(page.contains(&format!("open at {clients}")), "{page}");
 
-    members[1].word(&["drain", "hs1"]).await.unwrap();
+    members[1].word(&["member", "drain", "hs1"]).await.unwrap();
     let page = until(&metrics, "/readyz", "[-]client_port failed: closed: drained; clients are refused").await;
     assert!(page.starts_with("HTTP/1.1 503") && page.contains("[-]not_draining failed"), "{page}");
     until(&metrics, "/readyz?mode=client", "[-]client_port failed").await;
@@ -100,7 +100,7 @@ async fn a_member_says_why_its_client_port_is_closed() {
     // The others know it as well.
     tokio::time::timeout(TIMEOUT, async {
         loop {
-            let reply = json(&members[2], &["members"]).await;
+            let reply = json(&members[2], &["member", "list"]).await;
             let hs1 = reply["members"].as_array().unwrap().iter().find(|member| member["name"] == "hs1").unwrap();
             if hs1["client_port_closed"] == "drained" {
                 return;
@@ -111,7 +111,7 @@ async fn a_member_says_why_its_client_port_is_closed() {
     .await
     .expect("hs3 knows that the port of hs1 is closed");
 
-    members[1].word(&["undrain", "hs1"]).await.unwrap();
+    members[1].word(&["member", "undrain", "hs1"]).await.unwrap();
     until(&metrics, "/readyz", "[+]client_port ok: open at").await;
     assert!(net.connect(&clients).await.is_ok());
     for process in &mut members {
@@ -135,7 +135,7 @@ async fn a_newcomer_that_nobody_answers_ends_by_the_signal() {
     let serve = serve_on("HSRAFT_CLUSTER_PEER_LISTEN_ADDR", &port);
     let mut one = Process::start(tempfile::tempdir().unwrap(), &config("hs1", ""), serve).await;
     one.wait_for_log(&["serving", "client_addr"]).await;
-    let join_token = json(&one, &["token", "create", "--name", "hs2"]).await;
+    let join_token = json(&one, &["member", "token", "create", "--name", "hs2"]).await;
     assert_eq!(join_token["addresses"][0], port.address().to_string());
     stop(&mut one).await;
     let mut two = Process::start(tempfile::tempdir().unwrap(), &config("hs2", ""), join(&join_token)).await;
@@ -160,9 +160,10 @@ async fn who_leaves_takes_its_data_along_and_may_come_back() {
 
     // The folder of another member is not this one's to wipe, and then nothing else is done either.
     let other = three.file("data");
-    let refused = two.word(&["leave", "--wipe", "--force", "--data-dir", other.to_str().unwrap()]).await.unwrap_err();
+    let refused =
+        two.word(&["member", "leave", "--wipe", "--force", "--data-dir", other.to_str().unwrap()]).await.unwrap_err();
     assert!(refused.contains("HSR-3014") && refused.contains("nothing was changed"), "{refused}");
-    let members = json(&two, &["members"]).await;
+    let members = json(&two, &["member", "list"]).await;
     assert_eq!(members["members"].as_array().unwrap().len(), 3, "{members}");
     assert!(members["members"].as_array().unwrap().iter().all(|member| member["draining"] != true), "{members}");
 
@@ -170,7 +171,7 @@ async fn who_leaves_takes_its_data_along_and_may_come_back() {
     fs::create_dir(one.file("data/backups")).unwrap();
     fs::write(one.file("data/backups/full"), "theirs").unwrap();
     let file = one.file("config.yaml");
-    let output = one.word(&["leave", "--wipe", "--force", "--config", file.to_str().unwrap()]).await.unwrap();
+    let output = one.word(&["member", "leave", "--wipe", "--force", "--config", file.to_str().unwrap()]).await.unwrap();
     assert!(output.contains("was deleted") && output.contains("kept: backups"), "{output}");
     assert_eq!(ended(&mut one).await, Some(14));
     assert_eq!(names(&one.file("data")), ["LOCK.hsraft", "backups", "db", "left", "snapshots"]);
@@ -235,9 +236,10 @@ async fn a_folder_without_its_key_is_locked() {
 
     // Nobody makes a new cluster of a folder without its key, and nothing is moved.
     let data = locked.file("data");
-    let plan = json(&locked, &["recover", "plan", "--survivor", data.to_str().unwrap()]).await;
+    let plan = json(&locked, &["cluster", "recover", "plan", "--survivor", data.to_str().unwrap()]).await;
     let last = plan[0]["last_log"].to_string();
-    let force = ["recover", "--force-new-cluster", "--data-dir", data.to_str().unwrap(), "--expect-last-log", &last];
+    let force =
+        ["cluster", "recover", "--force-new-cluster", "--data-dir", data.to_str().unwrap(), "--expect-last-log", &last];
     let force = [&force[..], &["--acknowledge-data-loss", "--config", file.to_str().unwrap()]].concat();
     let refused = locked.word(&force).await.unwrap_err();
     assert!(refused.contains("HSR-3023") && data.join("identity").exists(), "{refused}");
@@ -251,7 +253,7 @@ async fn a_folder_without_its_key_is_locked() {
     stop(&mut open).await;
     let refused = open.word(&force).await.unwrap_err();
     assert!(refused.contains("--expect-last-log"), "the log went on: {refused}");
-    let plan = json(&open, &["recover", "plan", "--survivor", data.to_str().unwrap()]).await;
+    let plan = json(&open, &["cluster", "recover", "plan", "--survivor", data.to_str().unwrap()]).await;
     let last = plan[0]["last_log"].to_string();
     let force: Vec<&str> = force.iter().enumerate().map(|(at, word)| if at == 5 { &last } else { *word }).collect();
     open.word(&force).await.unwrap();
@@ -272,7 +274,7 @@ async fn another_sealing_key_is_made_where_the_old_one_lies() {
     let rotate = ["key", "rotate", "--sealing-key", "--force"];
     let refused = process.word(&rotate).await.unwrap_err();
     assert!(refused.contains("HSR-2023") && refused.contains("hsraft key recovery create"), "{refused}");
-    process.word(&["recovery-key", "rotate", "--force"]).await.unwrap();
+    process.word(&["key", "recovery", "rotate", "--force"]).await.unwrap();
     let unasked = process.word(&rotate[..3]).await;
     assert!(!unasked.unwrap_or_default().contains("hsrk1-"), "nobody said yes");
 
@@ -281,7 +283,7 @@ async fn another_sealing_key_is_made_where_the_old_one_lies() {
     fs::copy(process.file("key/sealing.key"), &kept).unwrap();
     let shown = process.word(&rotate).await.unwrap();
     assert!(shown.starts_with("hsrk1-"), "{shown}");
-    process.word(&["recovery-key", "confirm", shown.trim()]).await.unwrap();
+    process.word(&["key", "recovery", "confirm", shown.trim()]).await.unwrap();
     fs::write(&paper, &shown).unwrap();
     tokio::time::timeout(TIMEOUT, async {
         while names(&process.file("key")) != ["sealing.key"]
@@ -295,7 +297,7 @@ async fn another_sealing_key_is_made_where_the_old_one_lies() {
     assert!(!names(&process.file("data")).iter().any(|name| name.starts_with("sealing")), "never in the folder");
     process.word(&["users", "create", "alice"]).await.unwrap();
     let full = usb.path().join("full");
-    process.word(&["snapshot", "save", full.to_str().unwrap()]).await.unwrap();
+    process.word(&["backup", "save", full.to_str().unwrap()]).await.unwrap();
     stop(&mut process).await;
 
     // A start with the old key is refused; with the new one it goes on.
@@ -317,7 +319,7 @@ async fn another_sealing_key_is_made_where_the_old_one_lies() {
     // The backup opens with the new paper and the new key, and with nothing of before.
     let data = |name: &str| usb.path().join(name).into_os_string().into_string().unwrap();
     let restore = async |to: &str, flag: &str, key: &Path| {
-        let words = ["snapshot", "restore", full.to_str().unwrap(), "--data-dir", &data(to), "--name", "hs1", flag];
+        let words = ["backup", "restore", full.to_str().unwrap(), "--data-dir", &data(to), "--name", "hs1", flag];
         open.word(&[&words[..], &[key.to_str().unwrap()]].concat()).await
     };
     let refused = restore("a", "--sealing-key-file", &kept).await.unwrap_err();
@@ -350,7 +352,7 @@ async fn the_next_leader_goes_on_with_the_shelf_of_one_that_was_killed() {
     let place = tempfile::tempdir().unwrap();
     let more = format!("  backup_dir: {}\n", place.path().display());
     let (members, _) = three(&more).await;
-    let summary = json(&members[0], &["members"]).await["summary"].clone();
+    let summary = json(&members[0], &["member", "list"]).await["summary"].clone();
     let leader = summary["leader"].as_str().unwrap().to_owned();
     let lost = ["hs1", "hs2", "hs3"].iter().position(|name| *name == leader).unwrap();
     let mut alive = Vec::from(members);
@@ -388,7 +390,7 @@ async fn the_next_leader_goes_on_with_the_shelf_of_one_that_was_killed() {
     let key = ["--sealing-key-file", key.to_str().unwrap()];
     let output = tokio::time::timeout(TIMEOUT, async {
         loop {
-            let words = ["snapshot", "verify", place.path().to_str().unwrap(), "--restore-dry-run"];
+            let words = ["backup", "verify", place.path().to_str().unwrap(), "--restore-dry-run"];
             let output = alive[0].word(&[&words[..], &key].concat()).await.unwrap();
             assert!(!output.contains("before that"), "a gap: {output}");
             if output.contains(&format!("a member with {created} users")) {
@@ -400,7 +402,7 @@ async fn the_next_leader_goes_on_with_the_shelf_of_one_that_was_killed() {
     .await
     .expect("every write is on the shelf");
     assert!(output.contains("valid") && output.contains("entries replayed"), "{output}");
-    let writers = json(&alive[0], &["snapshot", "list", place.path().to_str().unwrap()]).await.to_string();
+    let writers = json(&alive[0], &["backup", "list", place.path().to_str().unwrap()]).await.to_string();
     println!("{writers}");
 
     // The one that was killed comes back and does not disturb.

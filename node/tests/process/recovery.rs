@@ -11,17 +11,17 @@ use super::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_beside_a_running_cluster_needs_confirmation_and_then_stops_it() {
     let (mut old, _) = start(tempfile::tempdir().unwrap(), "").await;
-    let (_, _, notices) = attempt(&old, "snapshot save without-key").await;
+    let (_, _, notices) = attempt(&old, "backup save without-key").await;
     assert!(notices.contains("the cluster has no recovery key"), "{notices}");
-    fs::write(old.file("key"), run(&old, "recovery-key create --force").await).unwrap();
+    fs::write(old.file("key"), run(&old, "key recovery create --force").await).unwrap();
     run(&old, "users create saved").await;
-    let (_, _, notices) = attempt(&old, "snapshot save backup").await;
+    let (_, _, notices) = attempt(&old, "backup save backup").await;
     assert!(!notices.contains("recovery key"), "{notices}");
     run(&old, "users create unsaved").await;
 
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
-    let restore = format!("snapshot restore backup --data-dir {} --name hs1 --recovery-key-file key", data.display());
+    let restore = format!("backup restore backup --data-dir {} --name hs1 --recovery-key-file key", data.display());
     let (code, _, error) = attempt(&old, &restore).await;
     assert!(code != 0 && error.contains("HSR-4063") && error.contains("--rehearsal") && !data.exists(), "{error}");
     let (code, _, notices) = attempt(&old, &format!("{restore} --offline-peers-confirmed")).await;

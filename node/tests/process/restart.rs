@@ -67,7 +67,7 @@ async fn write(folders: Vec<Arc<tempfile::TempDir>>, over: Arc<AtomicBool>) -> B
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_that_restart_in_the_same_moment_take_turns_and_lose_nothing() {
     let (members, _) = three("").await;
-    let before = json(&members[0], &["members"]).await;
+    let before = json(&members[0], &["member", "list"]).await;
     let over = Arc::new(AtomicBool::new(false));
     let (folders, supervisors): (Vec<_>, Vec<_>) =
         members.into_iter().map(|process| supervise(process, over.clone())).unzip();
@@ -82,7 +82,7 @@ async fn members_that_restart_in_the_same_moment_take_turns_and_lose_nothing() {
             at("seen"),
             at("pid")
         );
-        hsraft(folder.path(), &["restart", "--data-dir", &at("data"), "--command", &command]).await
+        hsraft(folder.path(), &["member", "restart", "--data-dir", &at("data"), "--command", &command]).await
     });
     for output in tokio::time::timeout(2 * TIMEOUT, futures::future::join_all(restarts)).await.unwrap() {
         assert!(output.as_ref().is_ok_and(|output| output.contains("was restarted and runs ")), "{output:?}");
@@ -96,7 +96,7 @@ async fn members_that_restart_in_the_same_moment_take_turns_and_lose_nothing() {
         assert_eq!(drained.count(), 1, "{seen}");
     }
     let read = |text: String| serde_json::from_str::<serde_json::Value>(&text).unwrap();
-    let after = read(hsraft(folders[0].path(), &["members", "-o", "json"]).await.unwrap());
+    let after = read(hsraft(folders[0].path(), &["member", "list", "-o", "json"]).await.unwrap());
     for (old, new) in before["members"].as_array().unwrap().iter().zip(after["members"].as_array().unwrap()) {
         assert_eq!(new["incarnation"].as_u64(), old["incarnation"].as_u64().map(|times| times + 1), "{new}");
         assert!(new["draining"] != true && new["role"] == "voter", "{new}");
@@ -121,12 +121,12 @@ async fn a_turn_ends_with_whoever_had_it() {
     let (mut members, _) = three("").await;
     let data = members[1].file("data").display().to_string();
     let mut command = Command::new(PROGRAM);
-    command.args(["restart", "--data-dir", &data, "--command", "sleep 20", "--socket"]);
+    command.args(["member", "restart", "--data-dir", &data, "--command", "sleep 20", "--socket"]);
     // `sleep` outlives the test, and must not hold its output open.
     command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut restart = command.arg(members[1].file("hsraft.sock")).kill_on_drop(true).spawn().unwrap();
     let is_draining = async |at: &Process| {
-        let reply = json(at, &["members"]).await;
+        let reply = json(at, &["member", "list"]).await;
         reply["members"].as_array().unwrap().iter().any(|member| member["draining"] == true)
     };
     tokio::time::timeout(TIMEOUT, async { while !is_draining(&members[0]).await {} }).await.unwrap();

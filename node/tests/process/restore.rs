@@ -19,7 +19,7 @@ pub(super) async fn attempt(member: &Process, line: &str) -> (i32, String, Strin
 }
 
 async fn last_entry(member: &Process) -> Value {
-    json(member, &["audit", "tail", "-n", "1"]).await[0].take()
+    json(member, &["cluster", "audit", "tail", "-n", "1"]).await[0].take()
 }
 
 /// Waits until the copy of the audit log has the last entry; the Raft log is archived before that.
@@ -47,7 +47,7 @@ async fn audit_copy(member: &Process) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revocations_are_listed_and_kept_on_request_and_an_export_reports_the_fork() {
     let (old, _) = start(tempfile::tempdir().unwrap(), "  backup_dir: backups\n  audit_rows: 100\n").await;
-    fs::write(old.file("key"), run(&old, "recovery-key create --force").await).unwrap();
+    fs::write(old.file("key"), run(&old, "key recovery create --force").await).unwrap();
     let key = run(&old, "apikeys create").await;
     run(&old, "users create alice").await;
     audit_copy(&old).await;
@@ -59,7 +59,7 @@ async fn revocations_are_listed_and_kept_on_request_and_an_export_reports_the_fo
     run(&old, "users suspend alice --force").await;
     let copy = audit_copy(&old).await;
     let last = copy.lines().count();
-    assert!(run(&old, "audit export").await.starts_with(&copy));
+    assert!(run(&old, "cluster audit export").await.starts_with(&copy));
 
     for (flags, status, is_suspended) in
         [("", 200, false), ("--keep-revocations api-keys", 401, false), ("--keep-revocations all", 401, true)]
@@ -67,7 +67,7 @@ async fn revocations_are_listed_and_kept_on_request_and_an_export_reports_the_fo
         let folder = tempfile::tempdir().unwrap();
         let target =
             format!("--data-dir {}/data --name hs1 --recovery-key-file key --rehearsal", folder.path().display());
-        let (code, _, notices) = attempt(&old, &format!("snapshot restore backups --at {at} {target} {flags}")).await;
+        let (code, _, notices) = attempt(&old, &format!("backup restore backups --at {at} {target} {flags}")).await;
         assert!(
             code == 0 && notices.contains("was deleted") && notices.contains("user alice was suspended"),
             "{notices}"
@@ -77,12 +77,12 @@ async fn revocations_are_listed_and_kept_on_request_and_an_export_reports_the_fo
         let (new, address) = start(folder, "").await;
         assert_eq!(call(&address, "GET /api/v1/node", &key).await.0, status);
         assert_eq!(json(&new, &["users", "list"]).await[0]["suspended"] == true, is_suspended);
-        let (code, entries, error) = attempt(&new, &format!("audit export --after {last}")).await;
+        let (code, entries, error) = attempt(&new, &format!("cluster audit export --after {last}")).await;
         assert!(code == 1 && error.contains("a restore has undone") && entries.contains("restored_after"), "{error}");
         fs::write(new.file("export"), format!("{copy}{entries}")).unwrap();
-        let (code, _, error) = attempt(&new, "audit verify export").await;
+        let (code, _, error) = attempt(&new, "cluster audit verify export").await;
         assert!(code == 1 && error.contains("HSR-2025") && !error.contains("modified"), "{error}");
-        run(&new, "audit verify").await;
+        run(&new, "cluster audit verify").await;
 
         let warns = async || attempt(&new, "status").await.1.contains("hsraft key rotate --sealing-key");
         assert!(warns().await);
@@ -99,8 +99,8 @@ async fn an_export_reports_discarded_entries_and_fails() {
     for _ in 0..104 {
         run(&member, "preauthkeys create --user alice --ephemeral").await;
     }
-    let (code, entries, error) = attempt(&member, &format!("audit export --after {last}")).await;
+    let (code, entries, error) = attempt(&member, &format!("cluster audit export --after {last}")).await;
     assert!(code == 1 && error.contains("were discarded") && error.contains("HSR-2025"), "{error}");
     assert_eq!(entries.matches("create pre auth key").count(), 100, "{entries}");
-    assert!(run(&member, "audit export").await.contains("create user"));
+    assert!(run(&member, "cluster audit export").await.contains("create user"));
 }

@@ -48,14 +48,14 @@ async fn neither_the_data_directory_nor_a_backup_has_a_secret_in_plain_text() {
     let secrets = [
         noise_key.to_owned(),
         digits,
-        run(&member, "recovery-key create --force").await,
+        run(&member, "key recovery create --force").await,
         run(&member, "apikeys create").await,
         run(&member, "preauthkeys create --user unencrypted").await,
-        text(&json(&member, &["token", "create"]).await["token"]),
+        text(&json(&member, &["member", "token", "create"]).await["token"]),
         text(&json(&member, &["oauth-clients", "create", "--scope", "dns"]).await["key"]),
-        text(&json(&member, &["webhooks", "create", "http://127.0.0.1:9/"]).await["secret"]),
+        text(&json(&member, &["cluster", "webhooks", "create", "http://127.0.0.1:9/"]).await["secret"]),
     ];
-    run(&member, &format!("snapshot save {}", member.file("backup").display())).await;
+    run(&member, &format!("backup save {}", member.file("backup").display())).await;
     // The rows are then still in RocksDB's log, which is not compressed.
     member.child.kill().await.unwrap();
     let disk = Vec::from_iter(files_below(&member.file("data")).iter().flat_map(|file| fs::read(file).unwrap()));
@@ -77,9 +77,9 @@ async fn a_copy_of_the_cluster_issues_no_valid_token_after_the_sealing_key_is_ro
     let key = run(&member, "apikeys create").await;
     let secret = text(&json(&member, &["oauth-clients", "create", "--scope", "all"]).await["key"]);
     let (from, folder) = (member.folder.path().display(), tempfile::tempdir().unwrap());
-    run(&member, &format!("snapshot save {from}/backup")).await;
+    run(&member, &format!("backup save {from}/backup")).await;
     let flags = format!("--data-dir {}/data --name hs1 --rehearsal", folder.path().display());
-    run(&member, &format!("snapshot restore {from}/backup {flags} --sealing-key-file {from}/data/sealing.key")).await;
+    run(&member, &format!("backup restore {from}/backup {flags} --sealing-key-file {from}/data/sealing.key")).await;
     let (_copy, stolen) = start(folder, "").await;
 
     let statuses = async |issuer: &str| {
@@ -91,7 +91,7 @@ async fn a_copy_of_the_cluster_issues_no_valid_token_after_the_sealing_key_is_ro
         ]
     };
     assert_eq!(statuses(&stolen).await, [200; 2]);
-    run(&member, "recovery-key create --force").await;
+    run(&member, "key recovery create --force").await;
     run(&member, "key rotate --sealing-key --force").await;
     assert_eq!([statuses(&stolen).await, statuses(&live).await], [[401; 2], [200; 2]]);
 }

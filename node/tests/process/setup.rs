@@ -93,14 +93,14 @@ async fn two_machines_become_a_cluster_without_an_editor() {
     fs::write(&key_file, key).unwrap();
 
     let mut one = running(one, &["serve"]).await;
-    one.word_at("data/hsraft.sock", &["snapshot", "save", &backup]).await.unwrap();
-    one.word(&["snapshot", "verify", &backup, "--restore-dry-run", "--recovery-key-file", &key_file]).await.unwrap();
+    one.word_at("data/hsraft.sock", &["backup", "save", &backup]).await.unwrap();
+    one.word(&["backup", "verify", &backup, "--restore-dry-run", "--recovery-key-file", &key_file]).await.unwrap();
     let (code, _, output) = run(one.folder.path(), &found).await;
     assert!(
         code == Some(14) && output.contains("HSR-3024") && output.contains("hsraft member token create"),
         "{code:?} {output}"
     );
-    let join_token = json(&one, &["token", "create"]).await;
+    let join_token = json(&one, &["member", "token", "create"]).await;
     let (address, token) = (join_token["addresses"][0].as_str().unwrap(), join_token["token"].as_str().unwrap());
 
     // Nothing is written for a token nobody knows, and it is not a matter of trying longer.
@@ -127,7 +127,7 @@ async fn two_machines_become_a_cluster_without_an_editor() {
     two.wait_for_log(&["is a voter"]).await;
     let file = fs::read_to_string(two.file("config.yaml")).unwrap();
     assert!(file.contains("server_url: http://127.0.0.1:8080") && file.contains("name: hs2"), "{file}");
-    assert_eq!(json(&two, &["members"]).await["members"].as_array().unwrap().len(), 2);
+    assert_eq!(json(&two, &["member", "list"]).await["members"].as_array().unwrap().len(), 2);
 
     // A member of one cluster does not become one of another by a token.
     for process in [&mut one, &mut two] {

@@ -113,20 +113,21 @@ impl Machine {
     }
 
     async fn join(&self, at: &Process, more: &str) -> Process {
-        let token = json(at, &["token", "create", "--name", self.name]).await;
+        let token = json(at, &["member", "token", "create", "--name", self.name]).await;
         let (address, token) = (token["addresses"][0].as_str().unwrap(), token["token"].as_str().unwrap());
         self.start(&format!("join {address} --token {token} {more}"), "is a voter").await
     }
 
     async fn status(&self) -> Value {
-        serde_json::from_str(&self.run("data status -o json").await).unwrap()
+        serde_json::from_str(&self.run("member data status -o json").await).unwrap()
     }
 
     /// The command that `recover plan` prints.
     async fn recovery(&self) -> String {
-        let plan: Value = serde_json::from_str(&self.run("recover plan --survivor data -o json").await).unwrap();
+        let plan: Value =
+            serde_json::from_str(&self.run("cluster recover plan --survivor data -o json").await).unwrap();
         let last = &plan[0]["last_log"];
-        format!("recover --force-new-cluster --data-dir data --expect-last-log {last} --acknowledge-data-loss")
+        format!("cluster recover --force-new-cluster --data-dir data --expect-last-log {last} --acknowledge-data-loss")
     }
 
     /// The member has the user of the first cluster, and takes a write.
@@ -147,11 +148,11 @@ async fn kill(mut process: Process) {
 /// Saves a backup with the user alice, which every machine can read; returns the command that restores it.
 async fn back_up(machine: &Machine) -> String {
     machine.run("users create alice").await;
-    let printed = machine.run("recovery-key create --force").await;
+    let printed = machine.run("key recovery create --force").await;
     fs::write(machine.folder.join("../key.txt"), printed.lines().next().unwrap()).unwrap();
-    machine.run("snapshot save backup.hsfull").await;
+    machine.run("backup save backup.hsfull").await;
     machine.shell("install -m 644 backup.hsfull ..").await;
-    "snapshot restore ../backup.hsfull --data-dir data --name hs2 --recovery-key-file ../key.txt".to_owned()
+    "backup restore ../backup.hsfull --data-dir data --name hs2 --recovery-key-file ../key.txt".to_owned()
 }
 
 async fn restart_replace_recover_and_restore(user: u32) {
@@ -163,7 +164,7 @@ async fn restart_replace_recover_and_restore(user: u32) {
     let three = hs3.join(&one, "").await;
     let restore = back_up(&hs1).await;
 
-    let mut restart = hs2.command("restart");
+    let mut restart = hs2.command("member restart");
     restart.args(["--command", &format!("kill {}", two.child.id().unwrap())]);
     let restart = restart.output();
     let service = async {
@@ -179,10 +180,10 @@ async fn restart_replace_recover_and_restore(user: u32) {
     // hs3 stores the new address of hs2 in its identity file. Frozen, it keeps its lock but changes nothing itself.
     let pid = three.child.id().unwrap();
     hs3.shell(&format!("kill -STOP {pid}; while grep -q '^State:.[RSD]' /proc/{pid}/task/*/status; do :; done")).await;
-    hs3.refuses("data set-aside --force", 16, "stop it first").await;
+    hs3.refuses("member data set-aside --force", 16, "stop it first").await;
     kill(three).await;
-    hs3.refuses("data set-aside", 2, "--force").await;
-    hs3.run("data set-aside --force").await;
+    hs3.refuses("member data set-aside", 2, "--force").await;
+    hs3.run("member data set-aside --force").await;
     let three = hs3.join(&one, "--replace hs3").await;
     let status = hs3.status().await;
     assert_eq!((&status["state"], status["set_aside"].as_array().unwrap().len()), (&"member".into(), 1));
@@ -197,7 +198,7 @@ async fn restart_replace_recover_and_restore(user: u32) {
 
     let foreign = format!("data contains member hs2 of cluster {}", status["cluster_id"].as_str().unwrap());
     hs2.refuses(&restore, 14, &foreign).await;
-    hs2.run("data set-aside --force").await;
+    hs2.run("member data set-aside --force").await;
     hs2.run(&restore).await;
     hs2.assert_serves_the_tailnet("carol").await;
 }
@@ -228,7 +229,7 @@ async fn a_read_only_or_full_volume_is_named_and_stays_as_it_is() {
     let recover = hs1.recovery().await;
 
     let commands = [(&hs1, recover.as_str()), (&hs2, &restore), (&hs2, "serve")];
-    for (machine, line) in commands.into_iter().chain([(&hs1, "data set-aside --force")]) {
+    for (machine, line) in commands.into_iter().chain([(&hs1, "member data set-aside --force")]) {
         machine.shell("mount -o remount,ro data").await;
         machine.refuses(line, 16, "read-only file system").await;
         machine.status().await;
@@ -245,7 +246,7 @@ async fn a_read_only_or_full_volume_is_named_and_stays_as_it_is() {
 
     // A location that may hold backups is not reported as empty.
     hs2.shell("mkdir -p backups/cluster; chmod 700 backups/cluster").await;
-    hs2.refuses("snapshot list backups", 16, "may not read").await;
+    hs2.refuses("backup list backups", 16, "may not read").await;
 
     // Root restores for a service, on a volume that belongs to the service's user.
     hs2.shell(&format!("chown {POD_USER} data")).await;
@@ -270,26 +271,26 @@ async fn a_newer_cluster_in_the_backup_location_is_not_restored_in_place_of_the_
             String::from_utf8(output.stderr).unwrap(),
         )
     };
-    let (code, listed, _) = run("snapshot list -o json-line").await;
+    let (code, listed, _) = run("backup list -o json-line").await;
     assert_eq!((code, listed.trim()), (0, "[]"));
 
     for (cluster, taken) in [("right", 1), ("empty", 2)] {
         let config = format!("{BASE}dns: {{magic_dns: false}}\n");
         let mut member = Process::start(tempfile::tempdir().unwrap(), &config, serve).await;
         member.wait_for_log(&["serving", "client_addr"]).await;
-        let key = member.word(&["recovery-key", "create", "--force"]).await.unwrap();
+        let key = member.word(&["key", "recovery", "create", "--force"]).await.unwrap();
         fs::write(path(&format!("{cluster}.key")), key).unwrap();
-        member.word(&["snapshot", "save", &path("saved")]).await.unwrap();
-        let facts: Value = serde_json::from_str(&run("snapshot inspect saved -o json").await.1).unwrap();
+        member.word(&["backup", "save", &path("saved")]).await.unwrap();
+        let facts: Value = serde_json::from_str(&run("backup inspect saved -o json").await.1).unwrap();
         let index = facts["log_index"].as_u64().unwrap();
         fs::create_dir_all(path(&format!("backups/{cluster}"))).unwrap();
         fs::rename(path("saved"), path(&format!("backups/{cluster}/full-{index:020}-{taken:015}.hsfull"))).unwrap();
         kill(member).await;
     }
     let restore = "--data-dir data --name hs1 --recovery-key-file right.key";
-    let (code, _, printed) = run(&format!("snapshot restore {restore}")).await;
+    let (code, _, printed) = run(&format!("backup restore {restore}")).await;
     let advice = format!("to restore that one, run: hsraft backup restore {}", path("backups/right"));
     assert!(code == 41 && printed.contains(&advice) && !shared.path().join("data").exists(), "{code}: {printed}");
-    let (code, done, printed) = run(&format!("snapshot restore backups/right {restore}")).await;
+    let (code, done, printed) = run(&format!("backup restore backups/right {restore}")).await;
     assert!(code == 0 && done.contains("restored from"), "{done}{printed}");
 }

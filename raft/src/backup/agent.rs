@@ -93,8 +93,8 @@ struct BackupAgent {
     cluster_time: Timestamp,
     /// Last log line about a failure; none: backups succeed.
     failure_logged: Option<Instant>,
-    /// Objects are written but cannot be read: the next attempt, and the pause after it.
-    pause: Option<(Instant, Duration)>,
+    /// Objects are written but cannot be read: the next attempt, and the pauses after it.
+    pause: Option<(Instant, world::Backoff)>,
 }
 
 /// The longest pause while objects that cannot be read pile up.
@@ -224,7 +224,7 @@ impl BackupAgent {
             self.health.tracker.report_backup(self.report.clone());
             return;
         }
-        if self.pause.is_some_and(|(until, _)| Instant::now() < until) {
+        if self.pause.as_ref().is_some_and(|(until, _)| Instant::now() < *until) {
             return;
         }
         let begins = !self.report.acting;
@@ -251,8 +251,9 @@ impl BackupAgent {
             }
             Err(error) => {
                 self.pause = matches!(error, BackupError::NotReadBack { .. }).then(|| {
-                    let pause = self.pause.map_or(PERIOD, |(_, pause)| (pause * 2).min(PAUSE_MAX));
-                    (Instant::now() + pause, pause)
+                    let mut backoff =
+                        self.pause.take().map_or_else(|| world::Backoff::new(PERIOD, PAUSE_MAX), |(_, it)| it);
+                    (Instant::now() + backoff.next_pause(), backoff)
                 });
                 if self.failure_logged.is_none_or(|reported| reported.elapsed() >= FAILURE_LOG_INTERVAL) {
                     tracing::warn!(%error, "backup failed; retrying every ten seconds");
@@ -379,8 +380,7 @@ impl BackupAgent {
             if mutants::is_active("backup-skips-an-entry") && entries.len() > 1 {
                 entries.pop();
             }
-            let level = self.lineage.replica.latest.borrow().feature_level();
-            self.repository.put_segment(head, entries, level).await?;
+            self.repository.put_segment(head, entries).await?;
             self.report.index = last;
         }
         Ok(true)

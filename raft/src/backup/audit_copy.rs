@@ -4,7 +4,7 @@
 
 use std::{io, sync::Arc};
 
-use state_machine::{Feature, State};
+use state_machine::State;
 use world::ObjectStorage;
 
 use super::{BackupError, format};
@@ -38,8 +38,7 @@ impl AuditCopy {
     }
 
     pub async fn append(&mut self, state: &State, now_ms: u64) -> Result<(), BackupError> {
-        let new =
-            state.audit_log().range(self.last.saturating_add(1)..).take_while(|_| state.has(Feature::LastingAudit));
+        let new = state.audit_log().range(self.last.saturating_add(1)..);
         let new = Vec::from_iter(new.map(|(_, row)| row.clone()));
         for rows in new.chunks(ENTRIES_PER_FILE) {
             let (first, last) = (rows[0].number, rows[rows.len() - 1].number);

@@ -1,14 +1,14 @@
 //! Two kinds of file. Each is: magic, length and bytes of the head (encoding.rs), the body, CRC32C of everything before.
 //!
 //! The body of a full backup is State's own snapshot; the body of a segment is log rows, each preceded by its length.
-//! From feature level 8 on the body is compressed with zstd, and the magic ends in 2.
+//! If the magic ends in 2, the body is compressed with zstd.
 
 use std::io::{self, Read};
 
 use bytes::Bytes;
 use openraft::EntryPayload;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use state_machine::{Feature, LogHistory, Revision, State, codec};
+use state_machine::{LogHistory, Revision, State, codec};
 
 use crate::encoding::{self, Blob, types::Entry};
 
@@ -44,12 +44,8 @@ fn compressed(magic: &[u8; 8]) -> [u8; 8] {
     magic
 }
 
-/// `level` is the cluster's: until it is raised, an older program must be able to restore.
-fn write_at<H: Serialize>(level: u32, magic: &[u8; 8], head: &H, body: &[u8]) -> Vec<u8> {
-    match level >= Feature::CompressedBackups.level() {
-        true => write(&compressed(magic), head, &compress(body)),
-        false => write(magic, head, body),
-    }
+fn write_compressed<H: Serialize>(magic: &[u8; 8], head: &H, body: &[u8]) -> Vec<u8> {
+    write(&compressed(magic), head, &compress(body))
 }
 
 fn read_whole<H: DeserializeOwned>(magic: &[u8; 8], file: &Bytes) -> Result<(H, Bytes), String> {
@@ -133,14 +129,19 @@ fn read<H: DeserializeOwned>(magic: &[u8; 8], file: &Bytes) -> Result<(H, Bytes)
 
 /// Encodes a full backup.
 pub fn full_to_file(head: &FullBackupHeader, state: &State) -> Vec<u8> {
-    write_at(state.feature_level(), FULL, head, &state.to_snapshot())
+    write_compressed(FULL, head, &state.to_snapshot())
+}
+
+/// The same in the form that every release reads.
+pub fn full_to_uncompressed_file(head: &FullBackupHeader, state: &State) -> Vec<u8> {
+    write(FULL, head, &state.to_snapshot())
 }
 
 /// Reads [`full_to_file`] and compares the State's hash.
 pub fn full_from_file(file: &Bytes) -> Result<FullBackup, String> {
     let (head, body): (FullBackupHeader, Bytes) = read_whole(FULL, file)?;
     let state = State::from_snapshot(&body).map_err(|error| error.to_string())?;
-    if state.hash()[..] != head.state_hash.0[..] || state.revision().0 != head.index {
+    if state.hash_in_backup()[..] != head.state_hash.0[..] || state.revision().0 != head.index {
         return Err("the state does not match the header".into());
     }
     Ok(FullBackup { head, state })
@@ -156,14 +157,14 @@ pub fn segment_head(file: &Bytes) -> Result<LogSegmentHeader, String> {
 }
 
 /// Encodes a log segment.
-pub fn segment_to_file(head: &LogSegmentHeader, entries: &[Entry], level: u32) -> Vec<u8> {
+pub fn segment_to_file(head: &LogSegmentHeader, entries: &[Entry]) -> Vec<u8> {
     let mut body = Vec::new();
     for entry in entries {
         let row = encoding::entry_to_row(entry);
         body.extend((row.len() as u32).to_le_bytes());
         body.extend(row);
     }
-    write_at(level, SEGMENT, head, &body)
+    write_compressed(SEGMENT, head, &body)
 }
 
 /// Reads [`segment_to_file`].

@@ -10,7 +10,7 @@ use std::{
 };
 
 use openraft::EntryPayload;
-use state_machine::{LogHistory, MemberId, State, mutants};
+use state_machine::{Command, LogHistory, MemberId, State, mutants};
 use tokio::time::timeout;
 use world::World;
 
@@ -163,10 +163,12 @@ impl SurvivingMember {
     }
 }
 
-/// Turns it into a new cluster of one member. The old files are set aside inside the folder.
+/// Turns it into a new cluster of one member. The old files are set aside inside the folder. `commands` are
+/// applied before any client can connect.
 pub async fn recover(
     left: SurvivingMember,
     replaces: Predecessors,
+    commands: Vec<Command>,
     world: &World,
 ) -> Result<RestoredMember, BackupError> {
     let sealing = left.sealing?;
@@ -177,7 +179,7 @@ pub async fn recover(
     replace_member(
         replacement,
         (&left.name, left.learned_address),
-        RestoredState { replaces, kept, ..left.state.into() },
+        RestoredState { state: left.state, commands, replaces, kept },
         term,
         &sealing,
         &left.keys,

@@ -203,7 +203,8 @@ async fn replay_from(
                 let hash = repository.slowly(move || replayed.hash()).await?;
                 let other = repository.full(item).await?;
                 done.state = other.state;
-                if other.head.state_hash.0[..] != hash {
+                // The header of the first release's backups has another hash, which includes the words of refusals.
+                if other.head.state_hash.0[..] != hash && done.state.hash() != hash {
                     return Err(BackupError::Damaged {
                         path: repository.path(item),
                         why: "replaying the log produces a different state".into(),

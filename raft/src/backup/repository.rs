@@ -257,7 +257,7 @@ impl BackupRepository {
     pub async fn put_full(&self, mut head: FullBackupHeader, state: Arc<State>) -> Result<BackupObject, BackupError> {
         let item = BackupObject::Full { index: head.index, taken_ms: head.taken_ms };
         let work = move || {
-            head.state_hash = Blob(state.hash().to_vec().into());
+            head.state_hash = Blob(state.hash_in_backup().to_vec().into());
             format::full_to_file(&head, &state)
         };
         let bytes = self.slowly(work).await?;
@@ -267,14 +267,9 @@ impl BackupRepository {
         Ok(item)
     }
 
-    pub async fn put_segment(
-        &self,
-        head: LogSegmentHeader,
-        entries: Vec<Entry>,
-        level: u32,
-    ) -> Result<BackupObject, BackupError> {
+    pub async fn put_segment(&self, head: LogSegmentHeader, entries: Vec<Entry>) -> Result<BackupObject, BackupError> {
         let item = BackupObject::Segment { first: head.first, last: head.last, taken_ms: head.taken_ms };
-        let bytes = self.slowly(move || format::segment_to_file(&head, &entries, level)).await?;
+        let bytes = self.slowly(move || format::segment_to_file(&head, &entries)).await?;
         world::failpoint!("archive.segment.before", |error| Err(self.failed(&self.name())(error)));
         self.write(&item.file_name(), bytes).await?;
         world::failpoint!("archive.segment.after", |error| Err(self.failed(&self.name())(error)));

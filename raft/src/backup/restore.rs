@@ -10,8 +10,8 @@ use std::{
 };
 
 use state_machine::{
-    Command, Feature, LogEntry, LogHistory, ManagedCertificate, Member, MemberId, Revision, SealedSecret, State,
-    Timestamp, mutants,
+    Command, LogEntry, LogHistory, ManagedCertificate, Member, MemberId, Revision, SealedSecret, State, Timestamp,
+    mutants,
 };
 use world::World;
 
@@ -48,7 +48,7 @@ pub struct RestoredMember {
 pub struct RestoredState {
     pub state: State,
     /// Applied before any client can connect.
-    pub revocations: Vec<Command>,
+    pub commands: Vec<Command>,
     /// Beside the cluster of the State, and those that it has replaced.
     pub replaces: Predecessors,
     /// The part of the old log that the State is known to have.
@@ -57,7 +57,7 @@ pub struct RestoredState {
 
 impl From<State> for RestoredState {
     fn from(state: State) -> RestoredState {
-        RestoredState { kept: state.log_history(), state, revocations: Vec::new(), replaces: Predecessors::default() }
+        RestoredState { kept: state.log_history(), state, commands: Vec::new(), replaces: Predecessors::default() }
     }
 }
 
@@ -124,12 +124,13 @@ pub(super) async fn replace_member(
 async fn write_member(
     name: &str,
     learned_address: Option<(String, String)>,
-    RestoredState { mut state, revocations, mut replaces, kept }: RestoredState,
+    RestoredState { state, commands, mut replaces, kept }: RestoredState,
     term: u64,
     sealing: &SealingKey,
     keys: &KeyLocation,
     world: &World,
 ) -> Result<RestoredMember, BackupError> {
+    let mut state = state.raised_to_serve();
     let index = state.revision().0 + 1;
     let me = MemberId(index);
     let (identity, authority_key) = first_identity(me, name, world).map_err(unusable)?;
@@ -151,9 +152,9 @@ async fn write_member(
     let secrets = vec![(CA_SECRET.to_owned(), sealed), (SUCCESSION_SECRET.to_owned(), stored_note)];
     let command = Command::Refound { cluster_id: cluster_id.clone(), member, secrets };
     let certificate_kept = certificate_for_clients(&state, me);
-    for (command, revision) in std::iter::once(command).chain(certificate_kept).chain(revocations).zip(index..) {
+    for (command, revision) in std::iter::once(command).chain(certificate_kept).chain(commands).zip(index..) {
         // As on a member's socket, so that the audit log keeps it as a person's change.
-        let api = state.has(Feature::CallersInLog).then(Box::default);
+        let api = Some(Box::default());
         let entry = LogEntry { request: None, at, by: "restore".into(), command, api };
         state.apply_entry(Revision(revision), &entry).map_err(unusable)?;
         state.record_term(term + 1, Some(at));
@@ -183,7 +184,6 @@ fn certificate_for_clients(state: &State, me: MemberId) -> Vec<Command> {
     let mut rows = Vec::from_iter(state.certificates().values().filter(|row| !row.chain.is_empty()));
     rows.sort_by_key(|row| row.wanted_by.len());
     let Some(first) = rows.pop() else { return Vec::new() };
-    rows.retain(|_| state.has(state_machine::Feature::ExtraUrls));
     let extra = rows.iter().map(|row| row.request.clone()).collect();
     let issued = [first].into_iter().chain(rows).filter_map(|row| {
         let (name, chain) = (row.request.name.clone(), row.chain.clone());

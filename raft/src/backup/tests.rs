@@ -138,7 +138,7 @@ async fn surviving_member_becomes_a_new_cluster() {
     assert_eq!((left.state.revision().0, left.voters.len(), left.quorum()), (revision, 1, 1));
     assert!(left.who_answers(&world).await.is_empty());
     let old_cluster = left.cluster_id.clone();
-    let settled = recover(left, Default::default(), &world).await.unwrap();
+    let settled = recover(left, Default::default(), Vec::new(), &world).await.unwrap();
     let aside = settled.set_aside.as_ref().unwrap();
     let old = inspect_folder(aside, None, &world).await.unwrap();
     assert!(aside.starts_with(&data), "the folder may be a mount point");
@@ -357,13 +357,13 @@ async fn rewritten_segment_replaces_a_damaged_one() {
         payload: openraft::EntryPayload::Blank,
     };
     let head = |taken_ms| LogSegmentHeader { first: 1, last: 2, taken_ms, ..LogSegmentHeader::default() };
-    let bad = repository.put_segment(head(5), vec![entry(1), entry(2)], state_machine::FEATURE_LEVEL).await.unwrap();
+    let bad = repository.put_segment(head(5), vec![entry(1), entry(2)]).await.unwrap();
     for bytes in place.objects.lock().unwrap().iter_mut().filter(|(name, _)| name.ends_with(&bad.file_name())) {
         bytes.1[9] ^= 1;
     }
     let short = replay(&repository, None, ReplayStart::OLDEST).await.unwrap();
     assert!(short.stopped.is_some_and(|why| why.contains("checksum")) && short.entries == 0);
-    repository.put_segment(head(6), vec![entry(1), entry(2)], state_machine::FEATURE_LEVEL).await.unwrap();
+    repository.put_segment(head(6), vec![entry(1), entry(2)]).await.unwrap();
     let whole = replay(&repository, None, ReplayStart::OLDEST).await.unwrap();
     assert_eq!((whole.stopped, whole.state.revision().0), (None, 2));
 }
@@ -379,7 +379,7 @@ async fn full_backup_closes_a_gap_in_the_log() {
     };
     let segment = |first, last| {
         let head = LogSegmentHeader { first, last, taken_ms: last, ..LogSegmentHeader::default() };
-        repository.put_segment(head, (first..=last).map(entry).collect(), state_machine::FEATURE_LEVEL)
+        repository.put_segment(head, (first..=last).map(entry).collect())
     };
     let at = |index| {
         let mut state = state_machine::State::default();

@@ -39,6 +39,8 @@ pub struct Replica {
     pub cluster_id: Arc<str>,
     /// What this program can apply.
     pub feature_level: u32,
+    /// Whether it has saved its data from below the serving level (member/raise.rs).
+    pub has_saved_old_data: AtomicBool,
     pub raft: RaftHandle,
     /// A weak handle: a member that has shut down must not keep its database open.
     pub log: WeakLog,
@@ -69,6 +71,18 @@ impl Replica {
     /// A unique request id.
     pub fn new_request(&self) -> RequestId {
         RequestId(u128::from_le_bytes(self.world.entropy.bytes()))
+    }
+
+    /// Whether its State is at a level at which this program serves.
+    pub fn can_serve(&self, state: &State) -> bool {
+        state.feature_level() >= self.dialer.greeter.serving_level
+    }
+
+    /// The level to which the leader may raise the cluster, as far as this member goes. Old data is saved first.
+    pub fn supported_level(&self) -> u32 {
+        let state = self.latest.borrow();
+        let is_unsaved = !self.can_serve(&state) && !self.has_saved_old_data.load(std::sync::atomic::Ordering::SeqCst);
+        if is_unsaved && state.is_founded() { state.feature_level() } else { self.feature_level }
     }
 
     pub fn others(&self) -> Vec<MemberId> {

@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::{StreamExt, stream::FuturesUnordered};
-use state_machine::{Feature, Finding, MemberId, findings, mutants};
+use state_machine::{Finding, MemberId, findings, mutants};
 use tokio::{
     sync::oneshot,
     time::{Instant, sleep_until, timeout},
@@ -116,8 +116,6 @@ fn own_report(health: &HealthMonitor, status: &RaftStatus) -> HealthReport {
     let announced_outage = health.tracker.inner().announced_outage.clone();
     let mut findings = health.tracker.findings();
     findings.extend(health.crashing(time.now_ms));
-    let may_have_old_members =
-        health.replica.latest.borrow().active_members().any(|it| it.feature_level < Feature::HealthHistory.level());
     // Before the term is read: that must be no older than the one in which these entries were committed.
     let history = health.replica.latest.borrow().log_history().recent(TERMS_REPORTED);
     HealthReport {
@@ -132,16 +130,11 @@ fn own_report(health: &HealthMonitor, status: &RaftStatus) -> HealthReport {
         stepped_aside_ms_ago: health.tracker.own_step_aside_ago().map(|ago| ago.as_millis() as u64),
         backup: health.tracker.backup().map(|backup| backup.at(time.now_ms)),
         fingerprints: health.tracker.fingerprints(),
-        feature_level: health.replica.feature_level,
+        feature_level: health.replica.supported_level(),
         disk_space: Some(health.replica.disk_space()).filter(|disk_space| *disk_space != DiskSpace::default()),
         scrubbed_ms: health.tracker.scrubbed_ms(),
         certificate: health.member_certificate(),
         client_certificate: health.tracker.client_certificate(),
-        plain_warnings: findings
-            .iter()
-            .filter(|_| may_have_old_members)
-            .map(|it| it.clone().with("members", "this member").to_string())
-            .collect(),
         findings,
         announced_outage,
         relay_hosts: health.tracker.relay_hosts(),

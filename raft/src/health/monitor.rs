@@ -114,7 +114,7 @@ impl HealthMonitor {
     /// The feature level a member's program can apply, if it reported recently.
     pub fn level_of(&self, member: MemberId) -> Option<u32> {
         match member == self.replica.me {
-            true => Some(self.replica.feature_level),
+            true => Some(self.replica.supported_level()),
             false => self.tracker.report_of(member).map(|report| report.feature_level),
         }
     }

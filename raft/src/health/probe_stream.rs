@@ -25,7 +25,7 @@ pub struct ProbeCodec {
 
 impl Default for ProbeCodec {
     fn default() -> ProbeCodec {
-        ProbeCodec { probes: Deltas::agreed(), reports: Deltas::agreed() }
+        ProbeCodec { probes: Deltas::default(), reports: Deltas::default() }
     }
 }
 

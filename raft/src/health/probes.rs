@@ -82,7 +82,7 @@ async fn probe(health: &HealthMonitor, to: MemberId) {
                 health.replica.clock.record(to, facts.clock_ms, begun.elapsed());
                 health.tracker.inner().staleness.note_applied_elsewhere(facts.applied);
             }
-            if stream.is_none() && response.as_ref().is_some_and(|response| response.takes_streams) {
+            if stream.is_none() && response.is_some() {
                 let (sender, reports) = mpsc::channel(1);
                 links.with(to, |link| link.reports = Some(sender));
                 stream = Some(ProbeStream::new(dialer.control(to), reports));
@@ -111,11 +111,11 @@ fn interval(health: &HealthMonitor, to: MemberId) -> Duration {
     if are_followers { PROBE_EVERY * 2 } else { PROBE_EVERY }
 }
 
-/// The inner `None` is the answer of a member that does not know probes, or refuses this member.
+/// The inner `None` is the answer of a member that refuses this member.
 async fn probe_once(client: Client, within: Duration) -> Option<Option<ProbeResponse>> {
     match transport::call(client, PeerMethod::Probe, Bytes::new(), within).await {
         Ok(response) => Some(Some(response)),
-        Err(status) => matches!(status.code(), Code::Unimplemented | Code::PermissionDenied).then_some(None),
+        Err(status) => (status.code() == Code::PermissionDenied).then_some(None),
     }
 }
 

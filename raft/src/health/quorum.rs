@@ -41,7 +41,7 @@ impl HealthMonitor {
         let reported = |link: &Link| (link.silent_for() < within).then(|| link.response()?.quorum);
         match self.replica.dialer.links.get(leader, reported).flatten() {
             Some(Some(quorum)) if !quorum.can_commit() => quorum,
-            // A leader that was elected after the last probe, or runs an older version, reports nothing.
+            // A leader that was elected after the last probe reports nothing.
             Some(quorum) if self.tracker.appended_within(leader, within) => quorum.unwrap_or(Quorum::Available),
             _ => Quorum::LeaderUnreachable,
         }
@@ -81,7 +81,6 @@ impl HealthMonitor {
             view.availability(&state, &self.replica.status().voters, self.replica.dialer.timing().election_min());
         for member in all.members.iter_mut().filter(|_| view.by == Some(self.replica.me)) {
             let probed = || self.replica.dialer.links.get(member.id, |link| link.response()?.member.clone()).flatten();
-            // 0.2.0 and older answer probes without facts.
             let Some(facts) = (member.id == self.replica.me).then(|| self.own_facts()).or_else(probed) else {
                 continue;
             };

@@ -66,12 +66,6 @@ pub struct HealthReport {
     /// The loss of writes that a member has announced to the webhooks, while it lasts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub announced_outage: Option<Incident>,
-    /// From 0.3.0 and older, which have no `findings`: services outside the cluster that fail, and why.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub failing_services: BTreeMap<String, String>,
-    /// Lines for `hsraft status`, from and for 0.3.0 and older.
-    #[serde(rename = "unapplied_edits", skip_serializing_if = "Vec::is_empty")]
-    pub plain_warnings: Vec<String>,
     /// The regions of the relay hosts that get their updates from it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub relay_hosts: Vec<u32>,
@@ -84,7 +78,7 @@ pub struct HealthReport {
     /// The entry that it cannot apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_entry: Option<crate::engine::failed_entry::FailedEntry>,
-    /// Its links to the other members; empty from d730167 and older.
+    /// Its links to the other members.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub links: BTreeMap<u64, LinkHealth>,
     /// The public key of its relay; empty: it has none, or does not say.

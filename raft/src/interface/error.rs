@@ -52,6 +52,8 @@ pub enum StartError {
     AddressUnreachable(String),
     #[error("version skew: {0}")]
     VersionSkew(String),
+    #[error("{0}")]
+    OlderCluster(String),
     /// Positive: this member's clock is behind.
     #[error("this host's clock is {0} ms behind the cluster's; synchronize it with NTP and join again")]
     Clock(i64),
@@ -109,6 +111,7 @@ impl StartError {
             StartError::AddressUnreachable(_) => (12, &codes::START_ADDRESS_UNREACHABLE),
             StartError::Outdated(..) => (12, &codes::START_OUTDATED),
             StartError::VersionSkew(_) => (13, &codes::START_SKEW),
+            StartError::OlderCluster(_) => (13, &codes::UPGRADE_NOT_ROLLING),
             StartError::OtherMember(_) => (14, &codes::START_FOREIGN),
             StartError::Interrupted(_) => (14, &codes::START_INTERRUPTED),
             StartError::Removed => (14, &codes::START_REMOVED),
@@ -145,6 +148,7 @@ impl From<Fatal> for StartError {
             Fatal::Forked(why) => StartError::Forked(why.to_string()),
             Fatal::Superseded(why) => StartError::Superseded(why.to_string()),
             Fatal::ProgramTooOld { .. } => StartError::VersionSkew(why.to_string()),
+            Fatal::OlderCluster(_) => StartError::OlderCluster(why.to_string()),
             Fatal::Failed(why) => StartError::Engine(why),
         }
     }

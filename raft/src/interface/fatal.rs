@@ -25,6 +25,12 @@ pub enum Fatal {
     Superseded(Abandoned),
     #[error("the cluster is at feature level {needs}, but this version supports only level {has}; run a newer version")]
     ProgramTooOld { has: u32, needs: u32 },
+    /// The names of the members.
+    #[error(
+        "{0} run an earlier version, so this member does not start; reinstall that version here, and start it; {steps}",
+        steps = state_machine::steps_without_rolling_upgrade()
+    )]
+    OlderCluster(String),
     #[error("{0}")]
     Failed(String),
 }

@@ -410,7 +410,7 @@ impl Cluster {
         let state = self.latest();
         let now = self.core.replica.world.clock.now_ms();
         let head = backup::FullBackupHeader {
-            state_hash: crate::encoding::Blob(state.hash().to_vec().into()),
+            state_hash: crate::encoding::Blob(state.hash_in_backup().to_vec().into()),
             ..self.core.lineage.full_backup_header(&state, now)
         };
         let item = backup::BackupObject::Full { index: head.index, taken_ms: now };

@@ -35,6 +35,8 @@ pub struct MemberCore {
     pub settings_trials: std::sync::OnceLock<super::client_questions::Handler>,
     pub backup_storage: watch::Sender<crate::backup::CurrentStorage>,
     pub closed: DatabaseClosed,
+    /// What the member waits for while its data is below the serving level.
+    pub raise_obstacle: tokio::sync::watch::Sender<String>,
 }
 
 /// Shuts the member down when the last handle is dropped.

@@ -9,7 +9,6 @@ use std::{
 
 use bytes::BytesMut;
 use futures::{Stream, StreamExt, stream};
-use openraft::async_runtime::WatchReceiver;
 use state_machine::{MemberId, MemberState, mutants};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
@@ -90,8 +89,7 @@ impl PeerService {
     }
 
     fn vote_request(&self, data: &[u8]) -> Result<VoteRequest, Status> {
-        let own = self.0.replica.raft.server_metrics().borrow_watched().vote;
-        Ok(decode::<WireVoteRequest>(data).map_err(malformed)?.request(own))
+        Ok(decode::<WireVoteRequest>(data).map_err(malformed)?.into())
     }
 }
 

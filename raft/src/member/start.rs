@@ -14,7 +14,7 @@ use futures::{
 };
 use open::{OpenedMember, open_member_dir};
 use openraft::errors::RaftError;
-use state_machine::{Member, MemberId, MemberState, State, mutants};
+use state_machine::{Member, MemberId, MemberState, SERVING_LEVEL, State, mutants};
 use tokio::{
     sync::{mpsc, watch},
     time::{sleep, timeout},
@@ -55,6 +55,7 @@ use crate::{
         cluster::Cluster,
         core::{MemberCore, ShutdownGuard},
         peer_service::PeerService,
+        raise,
     },
     membership::{
         MembershipManager, announce::announce, discovery, founding, handover, removal::watch_removal, slow_disk, voters,
@@ -183,7 +184,10 @@ async fn start_with(
         founding::finish(&core.membership, options, &own_row, &mut identity).await?;
         MemberDir { disk: &*world.disk, folder: &options.data_dir }.put_identity(&identity)?;
         *core.keys.identity.lock().await = identity;
-    } else if is_new {
+    }
+    core.replica
+        .spawn_vital("raise", raise::raise_old_data(core.clone(), own_row.clone(), options.data_dir.clone()).boxed());
+    if is_new {
         wait_for_admission(&core, options.join_within).await?;
     }
     core.replica.spawn_vital(
@@ -198,9 +202,10 @@ async fn start_with(
         let (name, folder, storage) = (options.name.clone(), options.data_dir.clone(), core.backup_storage.subscribe());
         let agent =
             backup::run_backup_agent(core.lineage.clone(), core.health.clone(), storage, engine.log, name, folder);
-        core.replica.spawn_vital("backup", agent.boxed());
+        core.replica.spawn_vital("backup", raise::once_raised(core.replica.clone(), agent).boxed());
     }
-    core.replica.spawn_vital("announcement", announce(core.membership.clone(), own_row).boxed());
+    let announcement = announce(core.membership.clone(), own_row);
+    core.replica.spawn_vital("announcement", raise::once_raised(core.replica.clone(), announcement).boxed());
     core.replica.spawn_vital("discovery", discovery::follow_addresses(core.membership.clone()).boxed());
     let renewal = keys::renewal::renew_certificates(core.keys.clone(), options.name.clone(), renewal_requests);
     core.replica.spawn_vital("renewal", renewal.boxed());
@@ -295,7 +300,15 @@ async fn start_engine(
         identity.peers.iter().for_each(|(id, _)| dialer.links.with(MemberId(*id), |_| ()));
     }
     if !member.is_new {
-        check_for_rollback(&dialer, &recovered.state.0, identity).await?;
+        let voters = Vec::from_iter(recovered.membership.membership().voter_ids().map(MemberId));
+        let mut older_cluster = raise::OlderCluster::default();
+        loop {
+            check_for_rollback(&dialer, &recovered.state.0, identity).await?;
+            if !older_cluster.is_serving(&dialer, &voters)? {
+                break;
+            }
+            sleep(raise::LOOK_EVERY).await;
+        }
         // Active members follow every CA rotation. One that missed it can only talk to members that missed it too.
         if let Some(theirs) = dialer.tls.take_newer() {
             return Err(StartError::Outdated(theirs, identity.generation));
@@ -333,6 +346,9 @@ fn new_greeter(
         // This also keeps anything more from being written.
         stop: member.store.broken.clone(),
         copies: Mutex::default(),
+        // A lower level stands for an earlier release, in tests.
+        serving_level: SERVING_LEVEL.min(options.feature_level),
+        older_members: Mutex::default(),
     })
 }
 
@@ -359,6 +375,7 @@ fn new_core(
         me: identity.member(),
         cluster_id: engine.dialer.cluster_id.clone(),
         feature_level: options.feature_level,
+        has_saved_old_data: false.into(),
         raft: engine.raft.clone(),
         log: engine.log.weak(),
         latest: engine.published.latest.clone(),
@@ -418,6 +435,7 @@ fn new_core(
         settings_trials: Default::default(),
         backup_storage: watch::Sender::new(options.backup.clone()),
         closed: engine.closed.clone(),
+        raise_obstacle: watch::Sender::new(raise::CATCHING_UP.to_owned()),
     };
     (Arc::new(core), Feeds { leadership: leadership_sender, statuses: status_sender, disk_space: disk_space_sender })
 }
@@ -486,7 +504,7 @@ const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
 const MEMORY_WITHIN: Duration = Duration::from_secs(5);
 
 /// Connects to the others before the engine starts, so that a copy normally stops before it has changed anything
-/// (transport/hello.rs). Members that run 0.2.0 or older send no hello, and are asked only here.
+/// (transport/hello.rs).
 async fn check_for_rollback(dialer: &Dialer, state: &State, identity: &Identity) -> Result<(), StartError> {
     let others = state.active_members().filter(|member| member.id != identity.member());
     let asked = others.map(|other| {
@@ -577,7 +595,12 @@ fn engine_error(error: RaftError<Types, openraft::ConfigError>) -> StartError {
 async fn wait_for_admission(core: &MemberCore, within: Duration) -> Result<(), StartError> {
     let mut latest = core.replica.latest.clone();
     let admitted = async { latest.wait_for(|state| state.member(core.replica.me).is_some()).await.is_ok() };
-    match Deadline::after(within, &core.replica.dialer.links).without_limit().run(admitted).await {
+    let deadline = Deadline::after(within, &core.replica.dialer.links).without_limit();
+    let is_admitted = tokio::select! { biased;
+        is_admitted = deadline.run(admitted) => is_admitted,
+        why = core.replica.fatal.wait() => return Err(why.into()),
+    };
+    match is_admitted {
         Some(true) => Ok(()),
         Some(false) => Err(StartError::Engine("Raft engine stopped".into())),
         None => Err(StartError::CatchingUp),

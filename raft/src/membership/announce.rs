@@ -2,8 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use state_machine::{Command, Feature, Member, MemberState, RelayInfo};
+use state_machine::{Command, Member, MemberState, RelayInfo};
 use tokio::time::sleep;
+use world::Backoff;
 
 use crate::{interface::status::RelayAddresses, membership::MembershipManager, requests::propose::AppliedCommand};
 
@@ -12,15 +13,14 @@ pub async fn announce(manager: Arc<MembershipManager>, configured: Member) {
     let (mut latest, mut found) = (manager.replica.latest.clone(), manager.relay_addresses.subscribe());
     let mut address = manager.replica.dialer.greeter.address.subscribe();
     let mut pins = manager.relay_pin.subscribe();
-    let mut pause = Duration::from_millis(100);
+    let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     loop {
         // Another process may have joined for this one: the row arrives with the State.
         let known = latest.wait_for(|state| state.member(manager.replica.me).is_some()).await;
         let Some(known) = known.ok().and_then(|state| state.member(manager.replica.me).cloned()) else { return };
         let relay = with_addresses(configured.relay.as_ref(), found.borrow_and_update().clone(), known.relay.as_ref());
-        // Clients cannot use such a relay without its pin.
-        let (pin, has_pins) = (*pins.borrow_and_update(), latest.borrow().has(Feature::DomainlessServers));
-        let relay = relay.map(|it| RelayInfo { pin: pin.or(it.pin), ..it }).filter(|it| it.pin.is_none() || has_pins);
+        let pin = *pins.borrow_and_update();
+        let relay = relay.map(|it| RelayInfo { pin: pin.or(it.pin), ..it });
         let row = Member { relay, peer_address: address.borrow_and_update().clone(), ..configured.clone() };
         if known.state == MemberState::Active && is_news(&row, &known) {
             world::failpoint!("member.announce.before");
@@ -35,8 +35,7 @@ pub async fn announce(manager: Arc<MembershipManager>, configured: Member) {
                 }
                 Err(error) => {
                     tracing::info!(%error, "member announcement failed; retrying");
-                    sleep(pause).await;
-                    pause = (pause * 2).min(Duration::from_secs(10));
+                    sleep(backoff.next_pause()).await;
                     continue;
                 }
             }

@@ -13,9 +13,6 @@
 //! The cluster stores only the hash of the secret. The request id is derived from token and public key, so a retry
 //! yields the same member; another joiner with the same token is refused. The leader then adds the member to Raft
 //! (membership/voters.rs).
-//!
-//! Up to 0.3.0 a joiner sends a `proof` instead of the secret: an HMAC whose key is that hash, which backups contain.
-//! It is still sent for such members, and accepted while they can be members.
 
 pub mod address;
 pub mod client;
@@ -25,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use state_machine::{Refusal, codes::ErrorCode};
 use zeroize::Zeroizing;
 
-use crate::{encoding::Blob, sealing::keyring::SealingKeySuccessor};
+use crate::{encoding::Blob, membership::token::JoinCredential, sealing::keyring::SealingKeySuccessor};
 
 #[derive(Serialize, Deserialize)]
 struct JoinRequest {
@@ -34,13 +31,28 @@ struct JoinRequest {
     /// [`state_machine::Member`], encoded.
     member: Blob,
     clock_ms: u64,
-    proof: Blob,
-    #[serde(default)]
-    secret: Zeroizing<String>,
+    #[serde(flatten)]
+    credential: TokenSecret,
     /// Name of a dead member that this one replaces; empty: none.
     replaces: String,
-    /// Always true; 4bdd5f8 admits nobody without it while the sealing key is being replaced.
+    /// Always true: 0.4.0 requires the field.
+    #[serde(default)]
     takes_successor: bool,
+}
+
+/// What shows that a joiner has the token.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct TokenSecret {
+    secret: Zeroizing<String>,
+    /// Always empty: 0.4.0 requires the field.
+    proof: Blob,
+}
+
+impl TokenSecret {
+    fn of(token: &JoinCredential) -> TokenSecret {
+        TokenSecret { secret: token.secret(), proof: Blob::default() }
+    }
 }
 
 /// Everything a new member needs to start.
@@ -82,16 +94,6 @@ pub fn refusal_with_code(refusal: &Refusal) -> String {
     with_code(&refusal.to_string(), refusal.code())
 }
 
-/// Input of the HMAC proof.
-pub fn proof_input(exporter: &[u8], public_key: &[u8], member: &[u8], replaces: &str) -> Vec<u8> {
-    let mut input = exporter.to_vec();
-    for part in [public_key, member, replaces.as_bytes()] {
-        input.extend((part.len() as u64).to_be_bytes());
-        input.extend(part);
-    }
-    input
-}
-
 impl JoinRefusal {
     /// For the log of the refusing member.
     fn why(&self) -> String {
@@ -102,20 +104,15 @@ impl JoinRefusal {
     }
 }
 
-/// Frame kind of this request. 4bdd5f8 takes any frame for a join request, fails to decode it and refuses; the token is
-/// not used up.
+/// Frame kind of this request.
 pub const SHARED_CONFIG_REQUEST: u32 = 1;
-
-/// Takes the place of a joiner's public key in the proof, so that neither proof is valid for the other request.
-const SHARED_CONFIG_PURPOSE: &[u8] = b"hsraft introduction";
 
 #[derive(Serialize, Deserialize)]
 struct SharedConfigRequest {
     token_asked_with: String,
     clock_ms: u64,
-    proof: Blob,
-    #[serde(default)]
-    secret: Zeroizing<String>,
+    #[serde(flatten)]
+    credential: TokenSecret,
 }
 
 /// What all members have in common.

@@ -20,6 +20,7 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
+use world::Backoff;
 
 use crate::{
     encoding::{self, Blob, LeaderRejection, ProposeBatch, ResponseBatch, decode, encode, types::Types},
@@ -89,7 +90,7 @@ impl Requests {
         }
         let mut leadership = self.replica.leadership.clone();
         let mut attempts = Attempts { why: "no leader known".into(), ..Attempts::default() };
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         while !deadline.has_passed() {
             if self.replica.tasks.is_stopped() {
                 return Err(ProposeError::Stopped);
@@ -120,10 +121,9 @@ impl Requests {
                 }
             };
             attempts.learn(rejection, leader, self)?;
-            if let Ok(Err(_engine_stopped)) = timeout(pause, leadership.changed()).await {
+            if let Ok(Err(_engine_stopped)) = timeout(backoff.next_pause(), leadership.changed()).await {
                 return Err(ProposeError::Stopped);
             }
-            pause = (pause * 2).min(PAUSE_MAX);
         }
         Err(match attempts.sent {
             true => ProposeError::Deadline(attempts.why),

@@ -18,7 +18,9 @@ impl Requests {
         if let Command::RaiseFeatureLevel { level, at_once } = command {
             return self.may_raise(*level, *at_once);
         }
-        let seen = self.replica.latest.borrow().admits(command);
+        // No command needs more than the program that knows it.
+        let has_all_features = self.replica.latest.borrow().feature_level() >= self.replica.feature_level;
+        let seen = if has_all_features { Ok(()) } else { self.replica.latest.borrow().admits(command) };
         if seen.is_ok() {
             return seen;
         }

@@ -33,11 +33,14 @@ pub const CONFIG_BASELINE_FILE: &str = "config.baseline";
 /// The self-signed certificates of a relay, with their keys.
 pub const SELF_SIGNED_FILE: &str = "self-signed.json";
 
+/// The backup of data from an earlier release, from before its feature level was raised.
+pub const PRE_UPGRADE_FILE: &str = "pre-upgrade.hsfull";
+
 /// The index of the entry that is being applied after a start.
 pub(crate) const APPLYING_FILE: &str = "applying";
 
 /// A member's files, without its identity and the marker of one that left. Keys come first: they are deleted first.
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     identity::SEALING_KEY_FILE,
     identity::SEALING_KEY_NEXT_FILE,
     identity::JOINING_KEY_FILE,
@@ -51,6 +54,7 @@ const FILES: [&str; 14] = [
     "ready.probe",
     "metrics.scraped",
     CONFIG_BASELINE_FILE,
+    PRE_UPGRADE_FILE,
     QUARANTINE_FILE,
 ];
 const FOLDERS: [&str; 3] = ["db", SNAPSHOTS, restart::FOLDER];

@@ -175,9 +175,10 @@ impl Dialer {
             let mut stream = TlsConnector::from(self.tls.client()).connect(name, stream).await?;
             // One for TCP and one for TLS.
             let round_trip = begun.elapsed() / 2;
-            if stream.get_ref().1.alpn_protocol() == Some(HELLO_PROTOCOL) {
-                hello::greet(self, &mut stream, to, address).await?;
+            if stream.get_ref().1.alpn_protocol() != Some(HELLO_PROTOCOL) {
+                return Err(self.greeter.refuse_older(to));
             }
+            hello::greet(self, &mut stream, to, address).await?;
             self.greeter.has_connected.store(true, Ordering::SeqCst);
             Ok(Connected { stream, meter, address, round_trip })
         };

@@ -17,19 +17,12 @@ use crate::transport::{
 pub struct Deltas {
     sent: Bytes,
     received: Bytes,
-    /// 0.3.0 and older do not.
-    peer_reads_deltas: bool,
 }
 
 impl Deltas {
-    /// For a stream that older members do not know.
-    pub fn agreed() -> Deltas {
-        Deltas { peer_reads_deltas: true, ..Deltas::default() }
-    }
-
     pub fn encode(&mut self, kind: u32, message: impl Into<Bytes>) -> Frame {
         let previous = std::mem::replace(&mut self.sent, message.into());
-        match self.peer_reads_deltas.then(|| make_delta(&previous, &self.sent)).flatten() {
+        match make_delta(&previous, &self.sent) {
             Some(delta) => Frame { coding: Coding::Delta.into(), ..Frame::new(0, delta) },
             None => Frame { coding: Coding::Base.into(), ..Frame::new(kind, self.sent.clone()) },
         }
@@ -43,7 +36,6 @@ impl Deltas {
             Coding::Base => frame.into_data()?,
             Coding::Delta => apply_delta(&self.received, &frame.data).ok_or_else(invalid)?.into(),
         };
-        self.peer_reads_deltas = true;
         Ok(self.received.clone())
     }
 }
@@ -121,7 +113,7 @@ mod tests {
     #[test]
     fn every_message_arrives_as_it_was_sent() {
         let (mut rng, mut report) = (SmallRng::seed_from_u64(1), HealthReport::default());
-        let (mut sender, mut receiver, mut deltas) = (Deltas::agreed(), Deltas::default(), 0);
+        let (mut sender, mut receiver, mut deltas) = (Deltas::default(), Deltas::default(), 0);
         for _ in 0..3_000 {
             change(&mut report, &mut rng);
             let frame = sender.encode(7, encode(&report));
@@ -132,15 +124,10 @@ mod tests {
     }
 
     #[test]
-    fn deltas_begin_when_the_other_end_has_shown_that_it_reads_them() {
-        let (mut leader, mut follower, message) = (Deltas::default(), Deltas::default(), encode(&("term", 3)));
-        leader.encode(10, message.clone());
-        leader.decode(Frame::new(0, message.clone())).unwrap();
+    fn only_the_first_message_is_sent_whole() {
+        let (mut leader, message) = (Deltas::default(), encode(&("term", 3)));
         let whole = leader.encode(10, message.clone());
-        assert_eq!((whole.kind, &whole.data[..]), (10, &message[..]), "an older member has answered");
-
-        follower.decode(whole).unwrap();
-        leader.decode(follower.encode(0, message.clone())).unwrap();
+        assert_eq!((whole.kind, &whole.data[..]), (10, &message[..]));
         assert_eq!(leader.encode(10, message).data.len(), 0);
         assert_eq!(leader.encode(10, encode(&("term", 4))).data.len(), 2);
     }

@@ -42,6 +42,9 @@ use crate::{
 /// How long a second process is reported after it has stopped itself.
 const DUPLICATE_REPORTED_FOR: Duration = Duration::from_secs(3600);
 
+/// A member that refuses connections is dialled once a second, so one that still runs is met again within this time.
+const OLDER_MEMBER_KNOWN_FOR: Duration = Duration::from_secs(3);
+
 /// What a member knows of another one's data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -77,6 +80,8 @@ struct Hello {
     is_duplicate: bool,
     /// What the sender has applied.
     history: LogHistory,
+    /// The feature level at which the sender serves, or will. 0.4.0 sends none.
+    serving_level: u32,
 }
 
 /// This member's side of the exchange.
@@ -98,6 +103,10 @@ pub struct Greeter {
     pub report: Box<dyn Fn(&Fatal) + Send + Sync>,
     pub stop: FatalSignal,
     pub copies: Mutex<BTreeMap<MemberId, (Instant, StoppedCopy)>>,
+    /// The lowest feature level at which this program serves.
+    pub serving_level: u32,
+    /// When each member was last found to run a version that serves below that level.
+    pub older_members: Mutex<BTreeMap<MemberId, Instant>>,
 }
 
 /// Why a state was continued from an old copy, given the history that `witness` has.
@@ -159,7 +168,32 @@ impl Greeter {
         let remembered = self.memory.get().map(|memory| memory(to)).unwrap_or_default();
         let remembered = RememberedProgress { incarnation, ..remembered };
         let (address, history) = (self.address.borrow().clone(), self.latest.borrow().log_history());
-        Hello { process: self.process, address, remembered, is_duplicate: false, history }
+        let serving_level = self.serving_level.max(self.latest.borrow().feature_level());
+        Hello { process: self.process, address, remembered, is_duplicate: false, history, serving_level }
+    }
+
+    /// Below its serving level this member must not follow a version that serves there, nor help it to a quorum. At or above
+    /// that level, such a version cannot be a member, and one that only lags is welcome.
+    fn check_level(&self, member: MemberId, theirs: &Hello) -> io::Result<()> {
+        // 0.4.0 records terms only at its own level.
+        let is_current = theirs.serving_level >= self.serving_level || theirs.history.has_terms();
+        if is_current || self.latest.borrow().feature_level() >= self.serving_level {
+            self.older_members.lock().expect("no panic while locked").remove(&member);
+            return Ok(());
+        }
+        Err(self.refuse_older(member))
+    }
+
+    /// Notes that a member runs a version with which this one cannot work.
+    pub fn refuse_older(&self, member: MemberId) -> io::Error {
+        self.older_members.lock().expect("no panic while locked").insert(member, Instant::now());
+        io::Error::other("it runs an earlier version of hsraft")
+    }
+
+    /// The members that run such a version now.
+    pub fn running_older_members(&self) -> Vec<MemberId> {
+        let met = self.older_members.lock().expect("no panic while locked");
+        met.iter().filter(|(_, at)| at.elapsed() < OLDER_MEMBER_KNOWN_FOR).map(|(member, _)| *member).collect()
     }
 
     /// Judges this member by the other's hello, and sends the verdict after `before`.
@@ -210,6 +244,7 @@ pub async fn greet(dialer: &Dialer, stream: &mut impl Stream, to: MemberId, at: 
     let greeter = &dialer.greeter;
     send(stream, frame(&greeter.hello(to))).await?;
     let theirs: Hello = receive(stream).await?;
+    greeter.check_level(to, &theirs)?;
     let is_duplicate = is_connected_to_another(dialer, to, theirs.process);
     greeter.receive_verdict(stream, (to, at), is_duplicate).await?;
     greeter.send_verdict(stream, to, &theirs, Vec::new()).await?;
@@ -221,6 +256,7 @@ pub async fn greet(dialer: &Dialer, stream: &mut impl Stream, to: MemberId, at: 
 pub async fn answer(dialer: &Dialer, stream: &mut impl Stream, caller: MemberId, from: SocketAddr) -> io::Result<()> {
     let greeter = &dialer.greeter;
     let theirs: Hello = receive(stream).await?;
+    greeter.check_level(caller, &theirs)?;
     let is_duplicate = another_answers(dialer, caller, theirs.process).await;
     greeter.send_verdict(stream, caller, &theirs, frame(&Hello { is_duplicate, ..greeter.hello(caller) })).await?;
     greeter.receive_verdict(stream, (caller, from), is_duplicate).await?;

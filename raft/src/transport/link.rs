@@ -70,10 +70,9 @@ pub struct ProbeResponse {
     pub quorum: Option<Quorum>,
     /// It is sending a large entry or a snapshot, and that makes progress.
     pub transferring: bool,
-    /// None from 0.2.0 and older.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberFacts>,
-    /// Further probes may use a stream (transport/probe_stream.rs). False from 0.3.0 and older.
+    /// Always true. Without it, 0.4.0 would not use a stream for further probes.
     pub takes_streams: bool,
 }
 
@@ -191,7 +190,6 @@ pub struct Link {
     answered_at: Option<Instant>,
     /// When the other member's last probe arrived.
     probed_at: Option<Instant>,
-    /// None also from members that run d730167 or older: they answer that they know no such call.
     response: Option<ProbeResponse>,
     round_trips: VecDeque<Duration>,
     /// Bits a second, and when that was measured.
@@ -280,11 +278,10 @@ impl Link {
         self.connections.iter().any(was_answered).then_some(process)
     }
 
-    /// Whether each member's probes reach the other. d730167 and older send none.
+    /// Whether each member's probes reach the other.
     pub fn works_both_ways(&self, timing: Timing) -> bool {
         let within = self.timeout(timing);
-        self.answered_within(within)
-            && (self.response.is_none() || self.probed_at.is_some_and(|at| at.elapsed() < within))
+        self.answered_within(within) && self.probed_at.is_some_and(|at| at.elapsed() < within)
     }
 
     fn sample(&mut self, round_trip: Duration) {

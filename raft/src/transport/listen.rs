@@ -155,13 +155,14 @@ async fn handshake(stream: BoxStream, from: SocketAddr, dialer: &Dialer) -> io::
     let exporter = session.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(io::Error::other)?;
     if let Some(member) = member {
         peer.is(member);
-        if session.alpn_protocol() == Some(HELLO_PROTOCOL) {
-            hello::answer(dialer, &mut stream, member, from).await?;
+        if session.alpn_protocol() != Some(HELLO_PROTOCOL) {
+            return Err(dialer.greeter.refuse_older(member));
         }
+        hello::answer(dialer, &mut stream, member, from).await?;
         dialer.greeter.has_connected.store(true, Ordering::SeqCst);
         dialer.links.accepted(member, connection_id(&exporter), meter);
     }
-    Ok((stream, Caller { member, exporter, from, leaving: CancellationToken::new() }))
+    Ok((stream, Caller { member, from, leaving: CancellationToken::new() }))
 }
 
 /// Pings only clean up after callers that have vanished: a caller watches its connections itself (link.rs).

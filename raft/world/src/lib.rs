@@ -6,6 +6,7 @@
 //!
 //! [`real`] is the only file that opens anything.
 
+mod backoff;
 pub mod pem;
 pub mod real;
 
@@ -21,6 +22,7 @@ use std::{
 };
 
 pub use ::failpoint::{self, failpoint};
+pub use backoff::Backoff;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A future behind a trait object.

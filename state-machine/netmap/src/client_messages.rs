@@ -28,7 +28,6 @@ pub(crate) const NAMED_MAX: usize = 5;
 pub(crate) struct MessagesField {
     has_policy_problem: bool,
     omitted_rules: usize,
-    has_services: bool,
     services: Arc<AccessibleServices>,
     /// The names of the apps that have no connector online.
     unavailable_apps: Vec<String>,
@@ -43,7 +42,6 @@ impl Field for MessagesField {
         MessagesField {
             has_policy_problem: inputs.rules.problem.is_some(),
             omitted_rules: inputs.rules.compiled.omitted_rules(class.class).count(),
-            has_services: inputs.has_services,
             services: inputs.services_of(class),
             unavailable_apps: unavailable.map(|route| route.app.name.clone()).collect(),
         }
@@ -168,9 +166,6 @@ fn messages(field: &MessagesField, viewer: &RenderedNode) -> Messages {
     if !facts.expired && !node.locked_out {
         messages.extend(facts.failed_postures.as_deref().map(feature_messages::postures_not_met));
         feature_messages::add_offers(&mut messages, viewer, &field.services);
-    }
-    if !field.has_services && !node.hostinfo.services_hash().is_empty() {
-        messages.insert("services-not-supported", feature_messages::services_unavailable());
     }
     if !field.unavailable_apps.is_empty() {
         messages.insert("app-connector-unavailable", feature_messages::apps_unavailable(&field.unavailable_apps));

@@ -9,9 +9,7 @@ use std::{
 };
 
 use imbl::OrdMap;
-use state_machine::{
-    DerpNode, DerpRegion, Feature, Member, MemberId, MemberState, RelayHost, RelayInfo, State, mutants,
-};
+use state_machine::{DerpNode, DerpRegion, Member, MemberId, MemberState, RelayHost, RelayInfo, State, mutants};
 
 /// The members and the external relays: all that DERP maps and dial plans read of a state.
 #[derive(PartialEq, Eq)]
@@ -19,7 +17,6 @@ pub(crate) struct Topology {
     pub members: OrdMap<MemberId, Arc<Member>>,
     external_regions: OrdMap<u32, Arc<DerpRegion>>,
     relay_hosts: OrdMap<String, Arc<RelayHost>>,
-    has_backups: bool,
 }
 
 impl Topology {
@@ -28,7 +25,6 @@ impl Topology {
             members: state.members().clone(),
             external_regions: state.derp_regions().clone(),
             relay_hosts: state.relay_hosts().clone(),
-            has_backups: state.has(Feature::RelayBackups),
         }
     }
 }
@@ -69,11 +65,7 @@ pub(crate) fn map(topology: &Topology, with_backups: bool) -> tailcfg::DerpMap {
 pub fn relay_partners(state: &State, member: MemberId) -> BTreeSet<MemberId> {
     let topology = &Topology::of(state);
     let most = if mutants::is_active("relay-forwards-to-two") { 2 } else { usize::MAX };
-    relays(topology)
-        .map(|(other, _)| other.id)
-        .filter(|other| *other != member && topology.has_backups)
-        .take(most)
-        .collect()
+    relays(topology).map(|(other, _)| other.id).filter(|other| *other != member).take(most).collect()
 }
 
 /// For each region of the cluster, the member that its clients dial first.
@@ -98,9 +90,9 @@ fn relays(topology: &Topology) -> impl Iterator<Item = (&Member, &RelayInfo)> {
     relays.filter(move |(_, relay)| relay.pin.is_none() || addresses.insert((relay.own_host(), relay.derp_port)))
 }
 
-/// The next member with a relay, in a ring; drained ones come last. Programs below feature level 6 forward no packets.
+/// The next member with a relay, in a ring; drained ones come last.
 fn backup_of<'a>(topology: &'a Topology, owner: &Member) -> Option<(&'a Member, &'a RelayInfo)> {
-    let others = relays(topology).filter(|(other, _)| other.id != owner.id && topology.has_backups);
+    let others = relays(topology).filter(|(other, _)| other.id != owner.id);
     others.min_by_key(|(other, _)| (other.draining, other.id < owner.id, other.id))
 }
 

@@ -100,13 +100,6 @@ fn port_mismatch(name: &str, needed: &[String], offer: &OfferedService) -> Strin
     format!("{name} (needs {}; serves {})", list(needed, "any port"), list(&offer.ports, "none"))
 }
 
-/// For a node that offers services to a cluster that cannot store them yet.
-pub(crate) fn services_unavailable() -> DisplayMessage {
-    let text = "This machine gets no traffic for its services until an administrator has upgraded all control servers \
-                and raised the feature level. They can check both with: hsraft status";
-    medium("This network does not support services yet", text.to_owned())
-}
-
 /// For a viewer whose apps have no connector.
 pub(crate) fn apps_unavailable(apps: &[String]) -> DisplayMessage {
     let text = format!(

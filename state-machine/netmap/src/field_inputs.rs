@@ -9,7 +9,7 @@ use std::{
 
 use ::policy::Capabilities;
 use imbl::OrdMap;
-use state_machine::{Feature, NodeId, ServerName, Settings, State};
+use state_machine::{NodeId, ServerName, Settings, State};
 
 use crate::{
     atlas::{PeerTables, Viewer},
@@ -35,8 +35,6 @@ pub(crate) struct FieldInputs {
     pub alias_targets: Arc<Vec<AliasTarget>>,
     services: Arc<ServiceDirectory>,
     pub connectors: OrdMap<NodeId, Connector>,
-    /// Whether the feature level allows services.
-    pub has_services: bool,
     pub sources: NotCompared<Arc<SourcePieces>>,
     classes: NotCompared<Mutex<FieldsByClass>>,
 }
@@ -74,7 +72,6 @@ impl FieldInputs {
             alias_targets: keep(alias_targets, earlier.map(|earlier| &earlier.alias_targets)),
             services: ServiceDirectory::of(state, &shared.dns, earlier.map(|earlier| &earlier.services)),
             connectors: peers.connectors.clone(),
-            has_services: state.has(Feature::Services),
             shared,
             sources: NotCompared(earlier.map_or_else(Arc::default, |earlier| earlier.sources.0.clone())),
             classes: NotCompared::default(),

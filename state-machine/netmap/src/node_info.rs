@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ::policy::{Capabilities, CompiledPolicy, PolicyNode, UserRole};
 use ipnet::IpNet;
-use state_machine::{Affinity, Feature, LockInfo, Node, NodeId, State, Timestamp};
+use state_machine::{Affinity, LockInfo, Node, NodeId, State, Timestamp};
 
 use crate::{
     atlas::changed_keys,
@@ -55,8 +55,8 @@ node_info! { |state, policy, row|
     routes: Vec<IpNet>, from [Row] = row.enabled_routes().collect::<Vec<_>>();
     /// The subnet routes for which it is the primary.
     primary_routes: Vec<IpNet>, from [Row, Primaries] = state.primary_routes(row);
-    /// Whether its user is an owner or an administrator. Before users had roles, every node was told so.
-    is_admin: bool, from [Row, User, FeatureLevel] = is_admin(state, row);
+    /// Whether its user is an owner or an administrator.
+    is_admin: bool, from [Row, User] = is_admin(state, row);
     /// The services of which it is a host, by name.
     hosted: Vec<HostedService>, from [Hosts, Services] = service_hosts::hosted_by(state, row.id);
     /// What decides its own host of each service.
@@ -167,5 +167,5 @@ fn last_seen(state: &State, node: NodeId) -> Option<Timestamp> {
 
 fn is_admin(state: &State, row: &Node) -> bool {
     let user = row.user.filter(|_| !row.is_tagged()).and_then(|user| state.user(user));
-    !state.has(Feature::UserRoles) || user.is_some_and(|user| user.role.in_policy() >= UserRole::Admin)
+    user.is_some_and(|user| user.role.in_policy() >= UserRole::Admin)
 }

@@ -219,7 +219,12 @@ fn the_relay_of_a_silent_member_leaves_the_map() {
         ..JoinToken::default()
     };
     fixture.tailnet.must(Command::CreateJoinToken { token });
-    let member = Member { name: "hs2".into(), relay: Some(relay("relay2")), ..Member::default() };
+    let member = Member {
+        name: "hs2".into(),
+        relay: Some(relay("relay2")),
+        feature_level: state_machine::FEATURE_LEVEL,
+        ..Member::default()
+    };
     let Outcome::Member(second) =
         fixture.tailnet.must(Command::AdmitMember { token: "t".into(), member, replaces: String::new() })
     else {
@@ -250,7 +255,8 @@ fn candidates(frame: &Value) -> Vec<String> {
 fn the_dial_plan_names_the_members_that_are_well() {
     let mut fixture = fixture();
     let now = fixture.tailnet.now;
-    let facts = |name: &str| Member { name: name.into(), ..Member::default() };
+    let facts =
+        |name: &str| Member { name: name.into(), feature_level: state_machine::FEATURE_LEVEL, ..Member::default() };
     let mut members = vec![MemberId(1)];
     for name in ["hs2", "hs3"] {
         let token = JoinToken {

@@ -52,14 +52,14 @@ pub(crate) enum Requirement {
 
 use AttributeEffect::{Harms, Needs, Nothing, Works};
 
-const NO_FUNNEL: AttributeEffect = Nothing("this server has no relay for access from the internet");
+const NO_FUNNEL: AttributeEffect = Nothing("this server does not support Funnel");
 
 /// Every known attribute, except the profiles of NextDNS.
 const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
     (
         // `ipnlocal/local.go`, `setControlClientStatusLocked`: a client that sends no logs saves `WantRunning: false`.
         Harms(
-            "it switches clients off until somebody runs tailscale up on each, and this server cannot receive flow logs",
+            "it disconnects clients until someone runs tailscale up on each, and this server cannot receive flow logs",
         ),
         &[FLOW_LOGS],
     ),
@@ -82,7 +82,7 @@ const ATTRIBUTES: &[(AttributeEffect, &[&str])] = &[
         &["https://tailscale.com/cap/tailnet-lock"],
     ),
     (Nothing("Mullvad exit nodes exist only in Tailscale's own service"), &["mullvad"]),
-    (Nothing("name recorders in the field recorder of SSH rules"), &["ssh-aggregator"]),
+    (Nothing("list recorders in the recorder field of SSH rules"), &["ssh-aggregator"]),
     (Nothing("set auto_update.enabled in the configuration"), &["default-auto-update"]),
     (
         Nothing("clients read its value, and a policy cannot give it one"),

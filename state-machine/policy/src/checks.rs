@@ -28,8 +28,7 @@ use crate::{
 /// How the message begins if a policy is refused for nothing but its tests.
 pub const TESTS_FAILED: &str = "test(s) failed";
 
-const TOO_MUCH_WORK: &str = "the tests up to this one take too long in a tailnet of this size; remove tests, or name \
-                             single users and tags in them instead of *, prefixes and large groups";
+const TOO_MUCH_WORK: &str = "the tests take too long for a tailnet of this size; remove tests, or test individual users and tags instead of *, prefixes and large groups";
 
 const POSTURE_ADVICE: &str = " (the test's srcPostureAttrs do not meet the posture of the rule)";
 const UNDEFINED_SERVICE_ADVICE: &str = " (the service is not defined, so it has no tags or addresses yet)";
@@ -50,7 +49,7 @@ pub(crate) fn domains(policy: &Policy, tailnet: &Tailnet) -> Result<(), PolicyEr
         let message = format!(
             "{section}{domain} is not associated with this Tailnet and cannot be used in user:*@<domain> expressions"
         );
-        Err(ReadError::new(at, message).hint(format!("the tailnet's users are of {own}")).in_text(&policy.text))
+        Err(ReadError::new(at, message).hint(format!("the tailnet's domain is {own}")).in_text(&policy.text))
     };
     for rule in &document.rules {
         let targets = rule.targets.iter().map(|target| &target.alias);
@@ -159,11 +158,7 @@ pub(crate) fn run_edit(
 
 pub(crate) fn failed_tests(policy: &Policy, tailnet: &Tailnet, names: NodeNames<'_>) -> Vec<FailedTest> {
     let failed = failures_in(&policy.document, tailnet, Some(names)).into_iter();
-    let public = |it: TestFailure| FailedTest {
-        message: crate::wording::shown(&it.message()),
-        name: it.test,
-        connection: it.connection,
-    };
+    let public = |it: TestFailure| FailedTest { message: it.message(), name: it.test, connection: it.connection };
     failed.map(public).collect()
 }
 
@@ -287,7 +282,7 @@ fn failures(
         }
     };
     if sources.is_empty() {
-        fail(FailureScope::This, format!("src={:?} is nobody", test.source));
+        fail(FailureScope::This, format!("src={:?} matches no user or node", test.source));
         return Ok(());
     }
     let protocols = match ports::parse_protocol(document.edition, &test.protocol) {
@@ -317,7 +312,7 @@ fn failures(
                 }
             };
             if parties.as_ref().is_some_and(Vec::is_empty) {
-                fail(FailureScope::This, format!("dst={word:?} is nobody"));
+                fail(FailureScope::This, format!("dst={word:?} matches no user or node"));
                 continue;
             }
             let mut advice = "";
@@ -371,7 +366,7 @@ fn failures(
                 });
                 let (source, target, result) = (test.source.clone(), word.clone(), &verdict["is ".len()..]);
                 connection.set(Some(TestedConnection { source, target, result, example }));
-                fail(scope, format!("{} to {word} {verdict}, wanted {wanted}{advice}", test.source));
+                fail(scope, format!("{} to {word} {verdict}, expected {wanted}{advice}", test.source));
             }
         }
     }
@@ -390,10 +385,10 @@ fn source(document: &Document, tailnet: &Tailnet, word: &str) -> Result<Vec<Poli
     if word.is_empty() {
         return Err("src must be specified".into());
     }
-    let (alias, _) = document.names.alias(word).map_err(|error| format!("src={}", describe(document, error)))?;
+    let (alias, _) = document.names.alias(word).map_err(|error| format!("src={}", describe(error)))?;
     match &alias {
         Alias::Wildcard | Alias::AnyAddress | Alias::Internet | Alias::SelfNodes => {
-            return Err(format!("src={word:?} is nobody in particular"));
+            return Err(format!("src={word:?} does not identify a specific user, group, tag or host"));
         }
         Alias::Service(_) => return Err(format!("src={word:?}: a service cannot be a source")),
         Alias::Nets(nets) if !is_single(nets) => return Err(format!("src={word:?} must be a single address")),
@@ -424,8 +419,8 @@ pub(crate) fn range_named(document: &Document, word: &str) -> Option<Prefixes> {
 }
 
 /// Refusals are replicated, so older editions keep their text without the hint.
-fn describe(document: &Document, error: AliasError) -> String {
-    match error.hint.filter(|_| document.edition >= PolicyEdition::Third) {
+fn describe(error: AliasError) -> String {
+    match error.hint {
         Some(hint) => format!("{} ({hint})", error.message),
         None => error.message,
     }
@@ -447,7 +442,7 @@ fn target(
         (Ok(port @ 1..), true) => Some(port),
         (_, true) => {
             let what = format!("dst={word:?}: the port must be one number from 1 to 65535");
-            return Err(if port.contains(['*', ',', '-']) { or_convert(document.edition, &what) } else { what });
+            return Err(if port.contains(['*', ',', '-']) { or_convert(&what) } else { what });
         }
         (_, false) => return Err(format!("dst={word:?}: this protocol has no ports: write 0 for the port")),
     };
@@ -461,12 +456,11 @@ fn target(
         samples.extend(services.iter().flat_map(|service| PolicySubject::meant(&document.names, tailnet, service)));
         return Ok((Some(samples), port));
     }
-    let (alias, _) =
-        document.names.alias(host).map_err(|error| format!("dst={word:?}: {}", describe(document, error)))?;
+    let (alias, _) = document.names.alias(host).map_err(|error| format!("dst={word:?}: {}", describe(error)))?;
     match &alias {
         Alias::SelfNodes => return Ok((None, port)),
         Alias::Wildcard | Alias::AnyAddress | Alias::Internet => {
-            return Err(format!("dst={word:?} is nobody in particular"));
+            return Err(format!("dst={word:?} does not identify a specific user, group, tag or host"));
         }
         Alias::Nets(nets) if !is_single(nets) => return Err(format!("dst={word:?} must be a single address")),
         Alias::Nets(_) if host.contains('/') && document.edition >= PolicyEdition::Second => {
@@ -518,7 +512,7 @@ fn ssh_failures(
         }
     };
     if sources.is_empty() {
-        fail(FailureScope::This, format!("src={:?} is nobody", test.source));
+        fail(FailureScope::This, format!("src={:?} matches no user or node", test.source));
         return Ok(());
     }
     let unmet =
@@ -529,7 +523,7 @@ fn ssh_failures(
             target => PolicySubject::meant(&document.names, tailnet, target),
         };
         if parties.is_empty() {
-            fail(FailureScope::This, format!("dst={:?} is nobody", target.to_string()));
+            fail(FailureScope::This, format!("dst={:?} matches no user or node", target.to_string()));
             continue;
         }
         let logins: Vec<&str> = test.accept.iter().chain(&test.check).chain(&test.deny).map(String::as_str).collect();

@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use crate::edition::PolicyEdition;
-
 /// A position in a text; both values start at 1, columns count characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TextPosition {
@@ -41,18 +39,11 @@ pub struct PolicyError {
     pub hint: Option<String>,
 }
 
-impl PolicyError {
-    /// The text that the state machine stores. It is the same in every version, unlike the one that is displayed.
-    pub fn stored_text(&self) -> String {
-        let place = self.place.map(|place| format!("{place}: ")).unwrap_or_default();
-        let hint = self.hint.as_ref().map(|hint| format!(" ({hint})")).unwrap_or_default();
-        format!("{place}{}{hint}", self.message)
-    }
-}
-
 impl fmt::Display for PolicyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&crate::wording::shown(&self.stored_text()))
+        self.place.iter().try_for_each(|place| write!(f, "{place}: "))?;
+        f.write_str(&self.message)?;
+        self.hint.iter().try_for_each(|hint| write!(f, " ({hint})"))
     }
 }
 
@@ -88,13 +79,9 @@ impl From<PolicyError> for PolicyWarning {
     }
 }
 
-/// A hint about something that older versions of Headscale accepted. Refusals are replicated, so older editions keep
-/// their text.
-pub(crate) fn or_convert(edition: PolicyEdition, hint: &str) -> String {
-    match edition >= PolicyEdition::Third {
-        true => format!("{hint}; hsraft policy convert --file FILE updates a policy from an older Headscale"),
-        false => hint.to_owned(),
-    }
+/// A hint about something that older versions of Headscale accepted.
+pub(crate) fn or_convert(hint: &str) -> String {
+    format!("{hint}; hsraft policy convert --file FILE updates a policy from an older Headscale")
 }
 
 /// An error while reading: a byte position, a message and a hint.

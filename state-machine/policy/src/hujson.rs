@@ -49,14 +49,14 @@ impl fmt::Display for SyntaxProblem {
             SyntaxProblem::TooLong(bytes) => write!(f, "the text has {bytes} bytes, at most {BYTES_MAX} are allowed"),
             SyntaxProblem::TooDeep => write!(f, "lists and objects nest deeper than {DEPTH_MAX}"),
             SyntaxProblem::Expected(what) => write!(f, "expected {what}"),
-            SyntaxProblem::OpenComment => f.write_str("the comment that begins here has no end"),
-            SyntaxProblem::OpenString => f.write_str("the text in quotes that begins here has no end on its line"),
+            SyntaxProblem::OpenComment => f.write_str("unterminated comment"),
+            SyntaxProblem::OpenString => f.write_str("unterminated string"),
             SyntaxProblem::ControlCharacter => f.write_str("control characters in quotes must be written as \\u00XX"),
-            SyntaxProblem::Escape => f.write_str("unknown escape in quotes"),
+            SyntaxProblem::Escape => f.write_str("unknown escape sequence in a string"),
             SyntaxProblem::Number => f.write_str("not a number"),
             SyntaxProblem::Word(word) => write!(f, "{word:?} must be in quotes, or be true, false or null"),
-            SyntaxProblem::NameTwice(name) => write!(f, "{name:?} is given twice in the same object"),
-            SyntaxProblem::AfterTheEnd => f.write_str("there is something after the end"),
+            SyntaxProblem::NameTwice(name) => write!(f, "{name:?} appears twice in the same object"),
+            SyntaxProblem::AfterTheEnd => f.write_str("unexpected text after the end of the document"),
         }
     }
 }
@@ -327,15 +327,15 @@ mod tests {
             ("[1", "line 1, column 3: expected a comma or ]"),
             ("{a: 1}", "line 1, column 2: expected a name in quotes or }"),
             ("{\"a\" 1}", "line 1, column 6: expected a colon"),
-            ("/* x", "line 1, column 1: the comment that begins here has no end"),
-            ("[\"a\n\"]", "line 1, column 2: the text in quotes that begins here has no end on its line"),
-            ("[\"\\x\"]", "line 1, column 3: unknown escape in quotes"),
-            ("[\"\\ud800\"]", "line 1, column 2: unknown escape in quotes"),
+            ("/* x", "line 1, column 1: unterminated comment"),
+            ("[\"a\n\"]", "line 1, column 2: unterminated string"),
+            ("[\"\\x\"]", "line 1, column 3: unknown escape sequence in a string"),
+            ("[\"\\ud800\"]", "line 1, column 2: unknown escape sequence in a string"),
             ("[\"\t\"]", "line 1, column 3: control characters in quotes must be written as \\u00XX"),
             ("[01]", "line 1, column 2: not a number"),
             ("[yes]", "line 1, column 2: \"yes\" must be in quotes, or be true, false or null"),
-            ("{\"a\":1,\"\\u0061\":2}", "line 1, column 8: \"a\" is given twice in the same object"),
-            ("{} {}", "line 1, column 4: there is something after the end"),
+            ("{\"a\":1,\"\\u0061\":2}", "line 1, column 8: \"a\" appears twice in the same object"),
+            ("{} {}", "line 1, column 4: unexpected text after the end of the document"),
         ];
         for (text, expected) in table {
             assert_eq!(standardize(text).unwrap_err().to_string(), expected, "{text}");

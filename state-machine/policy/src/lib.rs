@@ -6,7 +6,6 @@
 //! |---|---|
 //! | [`hujson`] | the text format: JSON with comments and trailing commas; its standard layout |
 //! | [`saved_text`] | files as editors save them |
-//! | [`wording`] | how the stored texts of errors are shown |
 //! | [`edition`] | [`PolicyEdition`]: which texts are valid |
 //! | [`language`] | text → document: all sections, aliases and errors |
 //! | [`policy`] | [`Policy`]: what follows from the document alone: owners of tags, approvers of routes |
@@ -24,7 +23,6 @@
 pub mod budget;
 pub mod hujson;
 pub mod saved_text;
-pub mod wording;
 
 mod app_connector;
 mod attribute_effects;

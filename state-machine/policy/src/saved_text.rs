@@ -64,7 +64,7 @@ pub fn lookalike(text: &str) -> Option<&'static str> {
         '\u{200b}' | '\u{feff}' => Some("there is an invisible character: delete it"),
         '“' | '”' | '„' | '‘' | '’' | '＂' => Some("this is a typographic quotation mark: write \""),
         '：' | '，' | '｛' | '｝' | '［' | '］' => {
-            Some("this is a wide character of Chinese typing: write the ASCII one")
+            Some("this is a wide character from a Chinese input method: use the ASCII one")
         }
         _ => None,
     }

@@ -5,7 +5,7 @@ use std::{net::IpAddr, sync::Arc};
 use api::policy::{AccessExplanation, ConnectionEnd};
 use ipnet::IpNet;
 use policy::{ConnectorApp, PolicyNode, Ranges, RuleExplanation};
-use state_machine::{Feature, Node, NodeId, State};
+use state_machine::{Node, NodeId, State};
 
 use super::{
     delivery::{Packet, condition},
@@ -91,9 +91,7 @@ impl DomainQuestion<'_> {
         let (name, domain) = (&self.source.given_name, self.domain);
         let Some(client) = network.clients.get(&self.source.id.0) else { return Vec::new() };
         let nodes = || network.compiled.tailnet().nodes.values();
-        let only = if !state.has(Feature::AppConnectors) {
-            "app connectors have no effect until you run hsraft cluster upgrade finalize".to_owned()
-        } else if !nodes().any(|node| apps.iter().any(|app| app.has_connector(node))) {
+        let only = if !nodes().any(|node| apps.iter().any(|app| app.has_connector(node))) {
             "the app has no connector; on a node with its tag, run: tailscale set --advertise-connector".to_owned()
         } else if network.compiled.is_connector_class(client.class) {
             format!("{name} is a connector itself, so it reaches {domain} directly")

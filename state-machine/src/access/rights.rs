@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{Denial, Scope, Scopes};
+use super::{Denial, Scope, Scopes, visible};
 use crate::{State, model::*};
 
 /// What a caller may do.
@@ -161,18 +161,17 @@ impl Rights {
             return state;
         }
         let managed = self.delegation.iter().flat_map(|it| &it.users).filter(|id| self.manages_user_id(&state, **id));
-        let users = managed.chain(&self.own).filter_map(|id| state.user(*id)).cloned();
+        let users = managed.chain(&self.own).filter_map(|id| state.user(*id)).map(|user| visible::user(user));
         let (nodes, keys): (Vec<_>, Vec<_>) = match (&self.delegation, self.own) {
             (None, Some(own)) => (state.nodes_of_user(own).collect(), state.pre_auth_keys_of(own).collect()),
             _ => (state.nodes().values().collect(), state.pre_auth_keys().values().collect()),
         };
         let nodes = nodes.into_iter().filter_map(|node| match self.manages_node(&state, node) {
             true => Some(node.clone()),
-            // Notes are among administrators.
-            false => self.owns_node(node).then(|| Arc::new(Node { note: String::new(), ..(**node).clone() })),
+            false => self.owns_node(node).then(|| visible::node(node)),
         });
         let keys = keys.into_iter().filter(|key| self.manages_key(&state, key) || self.owns_key(key));
-        let mut view = state.subset(users, nodes, keys.cloned());
+        let mut view = state.subset(users, nodes, keys.map(|key| visible::pre_auth_key(key)));
         let deleted = state.deleted_nodes().iter().filter(|(_, row)| self.manages_node(&state, &row.node));
         view.tables.deleted_nodes = deleted.map(|(id, row)| (*id, row.clone())).collect();
         Arc::new(view)

@@ -1,7 +1,4 @@
 //! The test writes of drills. They are replicated and backed up like any row, but are no part of the tailnet.
-//!
-//! Below feature level 8 they have no table. A test write is then a command without effect, and its stored answer shows that
-//! it was applied.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 use super::{changed, check_text, invalid};
 use crate::{
-    model::{RequestId, Timestamp},
+    model::Timestamp,
     outcome::{CommandResult, ObjectKind},
     reason,
     state::State,
@@ -38,28 +35,15 @@ impl DrillWriter {
     pub fn tag(drill: &str) -> u32 {
         u32::from_be_bytes(*Sha256::digest(drill).first_chunk().expect("32 bytes have a first 4"))
     }
-
-    /// Of a test write below feature level 8.
-    pub fn request_id(tag: u32, writer: u32, serial: u32) -> RequestId {
-        RequestId(
-            [u32::from_be_bytes(*b"dril"), tag, writer, serial]
-                .into_iter()
-                .fold(0, |id, part| id << 32 | u128::from(part)),
-        )
-    }
 }
 
 impl State {
     /// All test writes: the drill's tag, the writer, and the first and last of consecutive serials.
     pub fn drill_writes(&self) -> impl Iterator<Item = [u32; 4]> {
-        let rows = self.tables.drill_writers.values().flat_map(|row| {
+        self.tables.drill_writers.values().flat_map(|row| {
             let tag = DrillWriter::tag(&row.drill);
             row.serials.iter().map(move |&(first, last)| [tag, row.number, first, last])
-        });
-        let [from, to] = [0, u32::MAX].map(|part| DrillWriter::request_id(part, part, part));
-        rows.chain(
-            self.tables.requests.range(from..=to).map(|(id, _)| [64, 32, 0, 0].map(|shift| (id.0 >> shift) as u32)),
-        )
+        })
     }
 
     pub(super) fn drill_write(&mut self, drill: String, number: u32, serial: u32) -> CommandResult {

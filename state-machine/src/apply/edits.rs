@@ -4,31 +4,9 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use ipnet::IpNet;
 
-use crate::{Command, CommandResult, Refusal, State, dns_names, model::*};
+use crate::{CommandResult, Refusal, State, dns_names, model::*};
 
 impl State {
-    /// The command that has the same effect in this state and replaces the whole object: for a cluster below the level of
-    /// [`Feature::CallersInLog`](crate::Feature::CallersInLog).
-    pub fn as_replacement(&self, command: Command) -> Result<Command, Refusal> {
-        Ok(match command {
-            Command::EditNodeTags { node, add, remove } => {
-                Command::SetNodeTags { node, tags: self.edited_tags(node, &add, &remove) }
-            }
-            Command::EditRoutes { node, approve, withdraw } => {
-                Command::ApproveRoutes { node, routes: edited_routes(&self.known_node(node)?, &approve, &withdraw) }
-            }
-            Command::EditDnsRecords { add, remove } => Command::ReplaceSettings {
-                seen: Box::new(Settings::clone(self.settings())),
-                settings: Box::new(self.edited_records(add, &remove)?),
-            },
-            Command::RollBackPolicy { to, over, author } => match (self.policy_text(to)?, over) {
-                (text, Some(over)) => Command::ReplacePolicy { over, text, author },
-                (text, None) => Command::SetPolicy { text, author },
-            },
-            other => other,
-        })
-    }
-
     pub(crate) fn edited_tags(
         &self,
         node: NodeId,

@@ -40,15 +40,6 @@ impl State {
         }
     }
 
-    /// This state, for reading origins at any feature level.
-    pub fn with_origins(&self) -> State {
-        let mut state = self.clone();
-        if !self.has(Feature::Origins) {
-            state.derive_origins();
-        }
-        state
-    }
-
     /// Earlier levels recorded only the direct creator of a key. Keys are in the order of their ids, so parents come first.
     pub(super) fn derive_origins(&mut self) {
         for key in self.api_keys().clone().values().filter(|key| key.creator.is_some()) {

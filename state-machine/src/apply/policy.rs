@@ -20,21 +20,6 @@ const POLICY_BYTES_MAX: usize = 1024 * 1024;
 /// How many versions are kept.
 const POLICY_VERSIONS_MAX: usize = 100;
 
-/// The edition of the policy language at a feature level.
-pub fn policy_edition_at(level: u32) -> PolicyEdition {
-    if level >= Feature::FifthPolicyEdition.level() {
-        PolicyEdition::Fifth
-    } else if level >= Feature::FourthPolicyEdition.level() {
-        PolicyEdition::Fourth
-    } else if level >= Feature::ThirdPolicyEdition.level() {
-        PolicyEdition::Third
-    } else if level >= Feature::SecondPolicyEdition.level() {
-        PolicyEdition::Second
-    } else {
-        PolicyEdition::First
-    }
-}
-
 impl State {
     /// Sets a policy if the current version is still the one that its author has read.
     pub(super) fn replace_policy(&mut self, over: u64, text: Arc<str>, author: String) -> CommandResult {
@@ -54,13 +39,11 @@ impl State {
         }
         check_text(ObjectKind::Policy, "author", &author, 255)?;
         let rejected = |why: String| Refusal::PolicyRejected { why };
-        // The released program checks the syntax first, and its text of the error has no hint.
-        ::policy::hujson::standardize(&text).map_err(|error| rejected(error.to_string()))?;
         let parsed =
-            ::policy::Policy::parse_as(self.policy_edition(), &text).map_err(|error| rejected(error.stored_text()))?;
+            ::policy::Policy::parse_as(self.policy_edition(), &text).map_err(|error| rejected(error.to_string()))?;
         let checked =
             parsed.policy.check_edit(self.policy_before_edit(), &self.inventory_to_check(&parsed.policy), None);
-        checked.map_err(|error| rejected(error.stored_text()))?;
+        checked.map_err(|error| rejected(error.to_string()))?;
         if self.policy().is_some_and(|policy| policy.text == text) {
             return Ok(Outcome::Unchanged);
         }
@@ -120,8 +103,17 @@ impl State {
     }
 
     /// The edition of the policy language at this feature level.
-    pub fn policy_edition(&self) -> PolicyEdition {
-        policy_edition_at(self.feature_level())
+    pub(crate) fn policy_edition(&self) -> PolicyEdition {
+        let editions = [
+            (Feature::FifthPolicyEdition, PolicyEdition::Fifth),
+            (Feature::FourthPolicyEdition, PolicyEdition::Fourth),
+            (Feature::ThirdPolicyEdition, PolicyEdition::Third),
+            (Feature::SecondPolicyEdition, PolicyEdition::Second),
+        ];
+        editions
+            .into_iter()
+            .find(|(feature, _)| self.has(*feature))
+            .map_or(PolicyEdition::First, |(_, edition)| edition)
     }
 
     /// Adds the routes that the policy approves automatically. Routes stay approved, or withdrawn, except for those that

@@ -4,11 +4,13 @@
 //! again, which makes one-time keys usable in containers. If a key is checked, it decides about the owner of the node;
 //! if it does not allow that, the registration is refused and the node stays unchanged.
 
+mod old_levels;
+
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tailcfg::{HOSTINFO_BYTES_MAX, ROUTES_MAX, TAGS_MAX, TEXT_BYTES_MAX};
 
-use super::{check_text, feature_levels::Feature, invalid};
+use super::{check_text, invalid};
 use crate::{
     allocate::ChosenAddresses,
     command::ClientRegistration,
@@ -29,6 +31,9 @@ impl State {
     ) -> CommandResult {
         check_client(&client)?;
         let known = self.node_of_client(&client)?;
+        if let Some(answer) = self.register_with_key_at_level_5(&client, known.as_ref(), (prefix, &secret_sha256)) {
+            return answer;
+        }
         if let Some(node) = &known
             && !self.is_expired(node.id)
             && !self.key_gives_other_tags(&client, node, (prefix, &secret_sha256))
@@ -40,11 +45,18 @@ impl State {
 
         let key = self.valid_pre_auth_key(prefix, &secret_sha256)?;
         let node = self.node_this_key_renews(&client, known, &key)?;
-        let requested = &client.hostinfo.request_tags;
-        let (user, tags) = match self.has(Feature::KeyDecidesOwner) {
-            true => self.whose(&key, requested, node.as_deref())?,
-            false => owner_below_level_6(&key, requested, node.as_deref())?,
-        };
+        let owner = self.whose(&key, &client.hostinfo.request_tags, node.as_deref())?;
+        self.admit_with_key(&client, key, node, owner)
+    }
+
+    /// Renews the node, or adds one.
+    fn admit_with_key(
+        &mut self,
+        client: &ClientRegistration,
+        key: PreAuthKey,
+        node: Option<Arc<Node>>,
+        (user, tags): NodeOwner,
+    ) -> CommandResult {
         let claimed_tags = self.claimed_tags(user, &tags, node.as_deref());
         let owner = NodeAssignment {
             user,
@@ -59,8 +71,8 @@ impl State {
             claimed_tags,
         };
         let id = match node {
-            Some(node) => self.renew(&node, &client, owner),
-            None => self.enter(&client, owner)?,
+            Some(node) => self.renew(&node, client, owner),
+            None => self.enter(client, owner)?,
         };
         if !key.used {
             self.put_pre_auth_key(PreAuthKey { used: true, ..key });
@@ -100,9 +112,6 @@ impl State {
         node: &Node,
         (prefix, secret): (&str, &[u8; 32]),
     ) -> bool {
-        if !self.has(Feature::KeyDecidesOwner) {
-            return false;
-        }
         let Ok(key) = self.valid_pre_auth_key(prefix, secret) else { return false };
         let own = node.pre_auth_key.and_then(|id| self.pre_auth_key(id));
         let other_key = !key.tags.is_empty()
@@ -125,53 +134,25 @@ impl State {
         tags: &BTreeSet<String>,
         node: Option<&Node>,
     ) -> BTreeSet<String> {
-        let is_recorded = user.is_some() && self.has(Feature::TagsFromOneSource);
+        let is_recorded = user.is_some() && self.records_claimed_tags();
         tags.iter().filter(|tag| is_recorded && !is_assigned(user, tag, node)).cloned().collect()
     }
 
-    /// Earlier levels did not record where a tag came from. One that the node asked for and that its user owns is taken
-    /// to be claimed, so that it ends with the ownership.
-    pub(super) fn record_claimed_tags(&mut self) {
-        let claims = self.nodes().values().filter_map(|node| {
-            let user = self.user(node.user?)?;
-            let requested = node.tags.intersection(&node.hostinfo.request_tags);
-            let owned = requested.filter(|tag| self.may_bring_tags(user, &BTreeSet::from([(*tag).clone()])));
-            let claimed_tags: BTreeSet<String> = owned.cloned().collect();
-            (!claimed_tags.is_empty()).then(|| Node { claimed_tags, ..(**node).clone() })
-        });
-        for node in claims.collect::<Vec<_>>() {
-            self.put_node(node);
-        }
-    }
-
     /// The owner of a node that registers with a key: the key's tags, or its user, whose node keeps the tags that it may
-    /// have. At level 6 a client could also ask for any tag of the key's user, or of the node.
+    /// have.
     fn whose(&self, key: &PreAuthKey, requested: &BTreeSet<String>, node: Option<&Node>) -> Result<NodeOwner, Refusal> {
-        let person = key.user.and_then(|user| self.user(user));
-        if self.has(Feature::TagsFromOneSource) {
-            let Some(person) = person.filter(|_| key.tags.is_empty()) else {
-                return permit(requested, |tag| key.tags.contains(tag)).map(|()| (None, key.tags.clone()));
-            };
-            let may_have = |tag: &String| self.may_log_in_with_tag(person, tag, node);
-            permit(requested, may_have)?;
-            let own = node.filter(|node| node.user == key.user).into_iter().flat_map(|node| &node.tags);
-            let tags = own.filter(|tag| may_have(tag)).chain(requested).cloned().collect();
-            self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
-            return Ok((key.user, tags));
+        if let Some(owner) = self.owner_at_level_6(key, requested, node) {
+            return owner;
         }
-        let has = |tag: &String| key.tags.is_empty() && node.is_some_and(|node| node.tags.contains(tag));
-        let owns = |tag: &String| {
-            let tag = BTreeSet::from([tag.clone()]);
-            self.check_tags(&tag).is_ok() && person.is_some_and(|person| self.may_bring_tags(person, &tag))
+        let Some(person) = key.user.and_then(|user| self.user(user)).filter(|_| key.tags.is_empty()) else {
+            return permit(requested, |tag| key.tags.contains(tag)).map(|()| (None, key.tags.clone()));
         };
-        permit(requested, |tag| key.tags.contains(tag) || has(tag) || owns(tag))?;
-        let mut tags: BTreeSet<String> = key.tags.union(requested).cloned().collect();
-        let user = key.user.filter(|_| key.tags.is_empty());
-        if let Some(node) = node.filter(|node| user.is_some() && node.user == user) {
-            tags.extend(node.tags.iter().cloned());
-        }
+        let may_have = |tag: &String| self.may_log_in_with_tag(person, tag, node);
+        permit(requested, may_have)?;
+        let own = node.filter(|node| node.user == key.user).into_iter().flat_map(|node| &node.tags);
+        let tags = own.filter(|tag| may_have(tag)).chain(requested).cloned().collect();
         self.check_tags(&tags).map_err(|why| invalid(ObjectKind::Tag, why))?;
-        Ok((user, tags))
+        Ok((key.user, tags))
     }
 
     /// The node of the machine that registers again: the one with this node key, the one with the same owner, or, for a
@@ -185,27 +166,20 @@ impl State {
         if known.is_some() {
             return Ok(known);
         }
-        let nodes = self.nodes_of_machine(&client.machine_key);
         if key.tags.is_empty() {
-            return match key.user.filter(|_| self.has(Feature::LoginRenewsTaggedNode)) {
-                Some(user) => self.node_this_login_renews(client, user),
-                None => Ok(self.node_of_user_on(&nodes, key.user)),
-            };
+            return key.user.map_or(Ok(None), |user| self.node_this_login_renews(client, user));
         }
+        let nodes = self.nodes_of_machine(&client.machine_key);
         if let Some(tagged) = nodes.iter().find(|node| node.is_tagged()) {
             return Ok(Some(tagged.clone()));
         }
         match nodes.as_slice() {
             [] => Ok(None),
             [only] => Ok(Some(only.clone())),
-            several => {
-                let replaced = several.iter().find(|node| node.node_key == client.old_node_key);
-                if let Some(replaced) = replaced.filter(|_| self.has(Feature::OldKeySelectsNode)) {
-                    return Ok(Some(replaced.clone()));
-                }
-                let why = reason::several_users_on_machine(several.len());
-                Err(invalid(ObjectKind::Node, why))
-            }
+            several => match several.iter().find(|node| node.node_key == client.old_node_key) {
+                Some(replaced) => Ok(Some(replaced.clone())),
+                None => Err(invalid(ObjectKind::Node, reason::several_users_on_machine(several.len()))),
+            },
         }
     }
 
@@ -263,9 +237,8 @@ impl State {
     pub(super) fn renew(&mut self, node: &Node, client: &ClientRegistration, owner: NodeAssignment) -> NodeId {
         let expiry = self.expiry_for(&owner).filter(|_| !node.expiry_disabled || owner.user != node.user);
         // What an administrator approved for one owner does not pass to a user who logs in on the same machine.
-        let changes_hands = self.has(Feature::TagsFromOneSource) && owner.user.is_some() && owner.user != node.user;
-        let gains_tags =
-            self.has(Feature::TagsFromOneSource) && owner.user.is_none() && !owner.tags.is_subset(&node.tags);
+        let changes_hands = owner.user.is_some() && owner.user != node.user;
+        let gains_tags = owner.user.is_none() && !owner.tags.is_subset(&node.tags);
         let waits =
             (node.unapproved && !owner.approved) || ((changes_hands || gains_tags) && self.needs_approval(&owner));
         let mut next = Node {
@@ -282,10 +255,7 @@ impl State {
             claimed_tags: owner.claimed_tags,
             ..node.clone()
         };
-        // From level 8 on, `put_node` ends the approvals.
-        if changes_hands && !self.has(Feature::ApprovalOrigins) {
-            next.approved_routes.clear();
-        }
+        self.renew_as_below_level_8(node, &mut next, owner.approved, changes_hands);
         next.key_signature = self.take_signature(client, Some(node));
         self.copy_client_fields(&mut next, client);
         self.put_node(self.with_approvals(next));
@@ -295,7 +265,7 @@ impl State {
 
     /// An ephemeral node that registers again is not idle, even before it opens its stream.
     fn mark_seen_if_ephemeral(&mut self, id: NodeId) {
-        if !self.has(Feature::RegistrationMarksSeen) || !self.node(id).is_some_and(|node| node.ephemeral) {
+        if !self.registration_marks_seen() || !self.node(id).is_some_and(|node| node.ephemeral) {
             return;
         }
         let known = self.known_presence(id);
@@ -366,21 +336,6 @@ fn permit(requested: &BTreeSet<String>, is_allowed: impl Fn(&String) -> bool) ->
 
 /// A user and tags. With tags, the user is the one who registered the node.
 type NodeOwner = (Option<UserId>, BTreeSet<String>);
-
-/// The owner of a node that registers with a key below level 6: the key's tags apply to nodes without tags, and clients
-/// cannot ask for tags.
-fn owner_below_level_6(
-    key: &PreAuthKey,
-    requested: &BTreeSet<String>,
-    node: Option<&Node>,
-) -> Result<NodeOwner, Refusal> {
-    let user = key.user.filter(|_| key.tags.is_empty());
-    match node {
-        Some(node) if node.is_tagged() => Ok((node.user, node.tags.clone())),
-        None if !requested.is_empty() => Err(Refusal::TagsNotPermitted { tags: requested.iter().cloned().collect() }),
-        _ => Ok((user, key.tags.clone())),
-    }
-}
 
 /// The owner and expiry of a node after a registration.
 pub(super) struct NodeAssignment {

@@ -24,14 +24,6 @@ impl State {
         self.tables.requests.get(&id).map(|remembered| &remembered.answer)
     }
 
-    /// No answer that is younger than this has been forgotten.
-    pub fn answers_kept_for(&self) -> Duration {
-        let answers = &self.indexes.requests_by_revision;
-        let oldest =
-            answers.get_min().filter(|_| answers.len() >= ANSWERS_MAX).and_then(|(_, id)| self.tables.requests.get(id));
-        oldest.map_or(ANSWER_RETENTION, |stored| self.now().since(stored.at))
-    }
-
     /// Whether a command with this id, which follows from an `Idempotency-Key`, can be applied and remembered.
     pub fn check_idempotency_key(&self, id: RequestId, now: Timestamp) -> Result<(), Refusal> {
         let mut earlier = self.tables.requests.range(id.same_key()).map(|(id, _)| id);

@@ -25,12 +25,6 @@ const RECOVERY_SECRET: &str = "recovery";
 pub(super) const OLD_TOKENS_LIFE: std::time::Duration = std::time::Duration::from_secs(12 * 3600);
 
 impl State {
-    /// Whether tokens are valid that were signed with the key of earlier feature levels, which cannot be rotated.
-    pub fn accepts_old_tokens(&self, now: Timestamp) -> bool {
-        !self.has(crate::Feature::RotatingTokenKey)
-            || self.tables.cluster.old_tokens_until.is_some_and(|until| now < until)
-    }
-
     /// When the cluster was restored or recovered, if it still has the sealing key of that time.
     pub fn restored_at(&self) -> Option<Timestamp> {
         self.tables.cluster.restored_at

@@ -100,7 +100,7 @@ impl State {
     }
 
     fn open_ssh_check(&self, id: &str, by: &str) -> Result<SshCheck, Refusal> {
-        let field = if self.has(crate::Feature::ReasonCodes) { "approver's name" } else { "name of who decides" };
+        let field = "approver's name";
         check_text(ObjectKind::SshCheck, field, by, 255)?;
         let check = self.ssh_check(id).ok_or_else(|| not_found(ObjectKind::SshCheck, id))?;
         match check.result == SshCheckResult::Waiting && check.expires_at > self.now() {

@@ -56,7 +56,7 @@ impl State {
     }
 
     fn check_subscriptions(&self, events: &BTreeSet<String>) -> Result<(), Refusal> {
-        // An older program can read a command with newer events, and refuses it with these words.
+        // An old log can have a command with events of a later level, which was refused.
         let known =
             Vec::from_iter(Webhook::subscriptions().filter(|event| self.feature_level() >= Webhook::level_of(event)));
         match events.iter().find(|event| !known.contains(&event.as_str())) {

@@ -12,6 +12,10 @@ const PROCEDURES: &[(&str, &[&ErrorCode])] = &[
     ("docs/cluster/tls.md#renew-a-member-certificate", &[&START_REMOVED, &START_OUTDATED]),
     ("docs/cluster/upgrades.md#troubleshooting", &[&LEVEL_TOO_LOW, &PROGRAM_TOO_OLD, &UPGRADE_NOT_YET]),
     (
+        "docs/cluster/upgrades.md#upgrade-from-an-earlier-release",
+        &[&UPGRADE_NOT_ROLLING, &RAISE_PENDING, &ADMINS_UNCHOSEN],
+    ),
+    (
         "docs/get-started/first-cluster.md#troubleshooting",
         &[
             &START_TOKEN,

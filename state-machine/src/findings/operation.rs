@@ -124,9 +124,6 @@ super::declare! {
         Warning dns_record_hides_node[node](id) =>
             "an entry in dns.extra_records has the same name as node {id} ({node}) and hides it^; rename one of them",
             "dns.extra_records 中有条目与节点 {id}（{node}）同名，遮蔽了该节点^。请重命名其中之一";
-        Warning reported_by_older_member[text]() =>
-            "{members}: {text}",
-            "{members}（旧版本）报告：{text}";
     }
     Clients {
         Outage proxy_drops_upgrade(address) after 0 s =>

@@ -24,7 +24,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("cluster/key-rotation.md", &["ca_rotation_", "restored_with_"]),
     ("cluster/audit-log.md", &["audit_log_"]),
     ("cluster/server-url.md", &["login_url_", "old_url_"]),
-    ("cluster/upgrades.md", &["reported_by_older_", "upgrade_", "connectors_need_upgrade"]),
+    ("cluster/upgrades.md", &["upgrade_"]),
     ("cluster/load-balancers.md", &["proxy_", "member_address_unknown"]),
     ("concepts/high-availability.md#when-a-members-host-fails", &["delivery_"]),
     ("get-started/without-a-domain.md", &["port_443_", "server_url_is_", "self_signed_"]),

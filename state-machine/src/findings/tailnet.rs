@@ -39,9 +39,6 @@ super::declare! {
             "until you run hsraft cluster upgrade finalize, the policy grants more access than it specifies^. After that, {losses}; \
              see: hsraft cluster upgrade status",
             "在运行 hsraft cluster upgrade finalize 之前，策略实际授予的访问多于其声明^。之后将收回：{losses}。请查看：hsraft cluster upgrade status";
-        Outage connectors_need_upgrade() =>
-            "the policy's app connectors have no effect until you run hsraft cluster upgrade finalize",
-            "在运行 hsraft cluster upgrade finalize 之前，策略中的应用连接器不起作用";
     }
     Users {
         Outage identity_provider_failing(error) after 30 s =>

@@ -31,20 +31,6 @@ pub struct DerpRegion {
 }
 
 impl DerpRegion {
-    /// The region without fields that a cluster of this feature level does not support.
-    pub fn as_of(&self, level: u32) -> DerpRegion {
-        match level < crate::Feature::DerpRegionPreferences.level() {
-            true => DerpRegion {
-                id: self.id,
-                code: self.code.clone(),
-                name: self.name.clone(),
-                nodes: self.nodes.clone(),
-                ..DerpRegion::default()
-            },
-            false => DerpRegion { down: self.down && level >= crate::Feature::HealthProbes.level(), ..self.clone() },
-        }
-    }
-
     /// The region as it was configured.
     pub fn without_health(&self) -> DerpRegion {
         DerpRegion { down: false, ..self.clone() }

@@ -140,47 +140,6 @@ impl std::fmt::Display for StoredOption {
 }
 
 impl Settings {
-    /// The settings without fields that a cluster of this feature level does not support.
-    pub fn as_of(&self, level: u32) -> Settings {
-        let mut settings = self.clone();
-        if level < crate::Feature::UpdateNotices.level() {
-            let Settings { auto_update, latest_client, secure_client, .. } = Settings::default();
-            settings = Settings { auto_update, latest_client, secure_client, ..settings };
-        }
-        if level < crate::Feature::ExitNodeResolvers.level() {
-            settings.with_exit_node.clear();
-        }
-        if level < crate::Feature::SharedSignInRules.level() {
-            settings.oidc = None;
-        }
-        if level < crate::Feature::DnsAliases.level() {
-            settings.dns_aliases.clear();
-        }
-        if level < crate::Feature::DerpOverrides.level() {
-            settings.derp_overrides = None;
-        }
-        if level < crate::Feature::LastingAudit.level() {
-            settings.audit_retention_secs = AUDIT_RETENTION_DEFAULT_SECS;
-        }
-        if let Some(rules) = settings.oidc.as_mut().filter(|_| level < crate::Feature::Offboarding.level()) {
-            (rules.offboarding, rules.offboarding_interval) = Default::default();
-        }
-        if level < crate::Feature::RegionalRouting.level() {
-            settings.route_selection = RouteSelection::default();
-        }
-        if level < crate::Feature::ExternalPolicy.level() {
-            (settings.policy_managed_externally, settings.policy_external_link) = Default::default();
-        }
-        if level < crate::Feature::TailnetConventions.level() {
-            (settings.download_url, settings.tagged_name_pattern) = Default::default();
-        }
-        if level < crate::Feature::StoredOptions.level() {
-            settings.options.clear();
-        }
-        settings.derp_last_resort &= level >= crate::Feature::RelayHosts.level();
-        settings
-    }
-
     /// The stored options that concern the identity provider.
     pub fn provider_options(&self) -> Vec<(&String, &StoredOption)> {
         self.options.iter().filter(|(key, _)| key.starts_with("oidc.")).collect()

@@ -77,18 +77,6 @@ pub struct CheckResult {
     pub provider_failed: bool,
 }
 
-impl CheckResult {
-    /// The nearest result that a cluster below [`Feature::ComparedRefusals`](crate::Feature::ComparedRefusals) knows.
-    pub fn as_of_level_8(&self) -> CheckResult {
-        let (answer, token) = match self.answer.clone() {
-            Some(ProviderAnswer::TokenAged) => (None, TokenUse::Unknown),
-            Some(ProviderAnswer::ClaimsLost) => (Some(ProviderAnswer::Rejected), self.token.clone()),
-            answer => (answer, self.token.clone()),
-        };
-        CheckResult { answer, token, detail: self.detail.clone(), provider_failed: false }
-    }
-}
-
 /// What a check did to the refresh token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

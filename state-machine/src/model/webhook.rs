@@ -83,7 +83,7 @@ impl Webhook {
     }
 
     /// The feature level that one of them needs.
-    pub fn level_of(event: &str) -> u32 {
+    pub(crate) fn level_of(event: &str) -> u32 {
         match event {
             _ if Webhook::DEFAULT_EVENTS.contains(&event) => 0,
             _ if event == "userRoleUpdated" || Webhook::OF_TAILSCALE.contains(&event) => {

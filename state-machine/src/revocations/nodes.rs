@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, net::IpAddr};
 
 use super::Found;
-use crate::{Command, Feature, State, model::*};
+use crate::{Command, State, model::*};
 
 pub(super) fn of_node(state: &State, old: &Node, later: &State) -> Found {
     let node = old.id;
@@ -57,11 +57,7 @@ pub(super) fn of_node(state: &State, old: &Node, later: &State) -> Found {
     let routes = &old.approved_routes & approved_routes;
     if routes != old.approved_routes {
         let (approve, withdraw) = (Some(BTreeSet::new()), Some(&old.approved_routes - &routes));
-        let command = match state.has(Feature::CallersInLog) {
-            true => Command::EditRoutes { node, approve, withdraw },
-            false => Command::ApproveRoutes { node, routes },
-        };
-        found.push(("lost approved routes", vec![command]));
+        found.push(("lost approved routes", vec![Command::EditRoutes { node, approve, withdraw }]));
     }
     for (name, attribute) in &old.attributes {
         let delete = Command::DeleteNodeAttribute { node, name: name.clone() };

@@ -92,10 +92,8 @@ impl Generator {
                 }
                 1 if state.revision().0 % 3 == 2 => Command::RecordDrill { drill: "d".into(), verdict: "PASS".into() },
                 1 => Command::RelayHealth { member: self.member(state), responds: self.rng.often(40) },
-                174..188 if state.has(Feature::TailnetLock) => {
-                    lock_commands::next(state, true, |bound| self.rng.below(bound))
-                }
-                188..198 if state.has(Feature::Offboarding) => self.identity_command(state),
+                174..188 => lock_commands::next(state, true, |bound| self.rng.below(bound)),
+                188..198 => self.identity_command(state),
                 198.. => relay_host_command(state, self.rng.below(6) as u8, Timestamp(self.now + 86_400_000)),
                 2 => Command::EditNodeTags { node: self.node(state), add: self.tags(), remove: self.tags() },
                 3 => {
@@ -125,7 +123,7 @@ impl Generator {
                 _ => self.command(state),
             };
             let request = self.rng.often(60).then(|| RequestId(u128::from(self.revision) << 71 | 7));
-            let api = (state.has(Feature::CallersInLog) && self.rng.often(30)).then(|| {
+            let api = (self.rng.often(30)).then(|| {
                 let key = state.api_keys().values().nth(self.rng.below(3) as usize);
                 let credential = key.map(|key| state_machine::access::Credential::of_key(key));
                 Box::new(ApiRequest { credential, idempotent: self.rng.often(30), based_on: None })
@@ -162,8 +160,7 @@ impl Generator {
         if !state.is_founded() {
             return self.found();
         }
-        // Below their level they are refused, which needs no more than a few.
-        if self.rng.often(if state.has(Feature::Services) { 30 } else { 2 }) {
+        if self.rng.often(30) {
             return self.service_command(state);
         }
         match self.rng.below(100) {
@@ -237,7 +234,7 @@ impl Generator {
                 let count = 1 + self.rng.below(4);
                 Command::Presence { member, changes: (0..count).map(|_| self.presence_change(state)).collect() }
             }
-            73 if state.has(Feature::HealthHistory) && rng.often(30) => {
+            73 if rng.often(30) => {
                 let finding = findings::disk_full(format!("hs{}", rng.below(2)), 1);
                 let known = state.finding_history().get(&FindingHistory::key(&finding)).and_then(|row| row.open());
                 let began = known.map_or(Timestamp(self.now + rng.below(2_000) - 1_000), |open| open.began);
@@ -312,22 +309,22 @@ impl Generator {
             }
             6 => {
                 let url = self.rng.pick(&["https://x.example", "x"]).to_owned();
-                let wanted = Webhook::all_events().into_iter().filter(|_| state.has(Feature::WebhookAlerts));
+                let wanted = Webhook::all_events().into_iter();
                 let events = wanted.filter(|_| self.rng.often(70)).map(str::to_owned).collect();
-                let min_offline_secs = if state.has(Feature::HealthHistory) { self.rng.below(2) * 60 } else { 0 };
+                let min_offline_secs = self.rng.below(2) * 60;
                 let webhook = Webhook { id, url, events, min_offline_secs, ..Webhook::default() };
                 let secret = SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext: vec![1; 40] };
                 Command::CreateWebhook { webhook, secret }
             }
-            _ if state.has(Feature::WebhookUpdates) && self.rng.often(30) => {
+            _ if self.rng.often(30) => {
                 let events = Webhook::subscriptions().filter(|_| self.rng.often(30)).map(str::to_owned).collect();
                 let secret = SealedSecret { key_id: 1, nonce: vec![0; 12], ciphertext: vec![2; 40] };
                 Command::UpdateWebhook { id, events: Some(events), secret: self.rng.often(50).then_some(secret) }
             }
-            _ if self.rng.often(40) => Command::DeleteWebhook { id },
+            _ if self.rng.often(70) => Command::DeleteWebhook { id },
             _ => {
                 let through = self.rng.below(60);
-                let node_event = if state.has(Feature::WebhookAlerts) { through / 8 } else { 0 };
+                let node_event = through / 8;
                 Command::WebhookTold { id, through, node_event }
             }
         }
@@ -431,8 +428,7 @@ impl Generator {
             oidc: Some(SignInRules { offboarding: true, ..SignInRules::default() }),
             ..Settings::default()
         };
-        let level = self.rng.pick(&[BASE_LEVEL, FEATURE_LEVEL]);
-        let settings = settings.as_of(level);
+        let level = self.rng.pick(&[SERVING_LEVEL, FEATURE_LEVEL]);
         let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: level, ..Member::default() };
         Command::Found { cluster_id: "law".into(), member, settings, secrets: vec![] }
     }
@@ -488,7 +484,7 @@ impl Generator {
                 Command::AdmitMember { token, member, replaces }
             }
             6 => {
-                let level = BASE_LEVEL + self.rng.below(2) as u32;
+                let level = SERVING_LEVEL + self.rng.below(2) as u32;
                 Command::AnnounceMember { member: Member { id: self.member(state), feature_level: level, ..member } }
             }
             7 => {
@@ -612,7 +608,7 @@ pub fn large(nodes: u64) -> (State, u64) {
         revision += 1;
         state.apply(ApplyContext { at: Timestamp(1_767_225_600_000), revision: Revision(revision) }, command).unwrap();
     };
-    let member = Member { id: MemberId(1), name: "hs1".into(), ..Member::default() };
+    let member = Member { id: MemberId(1), name: "hs1".into(), feature_level: FEATURE_LEVEL, ..Member::default() };
     let found = Command::Found { cluster_id: "large".into(), member, settings: Settings::default(), secrets: vec![] };
     apply(&mut state, found);
     let key = PreAuthKey { prefix: "aaaa".into(), reusable: true, tags: ["tag:a".into()].into(), ..Default::default() };

@@ -113,7 +113,7 @@ impl Generator {
     }
 
     pub(super) fn rare_command(&mut self, state: &State) -> Command {
-        if state.has(Feature::Invitations) && self.rng.often(15) {
+        if self.rng.often(15) {
             return self.invitation_command(state);
         }
         let (prefix, check) = (format!("client{}", self.rng.below(2)), format!("check{}", self.rng.below(2)));

@@ -393,7 +393,7 @@ impl Story {
             id,
             name: words.get("name").unwrap_or("hs1".into()),
             peer_address: words.text("address"),
-            feature_level: words.number("level")?.unwrap_or(u64::from(BASE_LEVEL)) as u32,
+            feature_level: words.number("level")?.unwrap_or(u64::from(FEATURE_LEVEL)) as u32,
             // `starts=0`: admitted but never started.
             incarnation: words.number("starts")?.unwrap_or(1),
             ..Member::default()

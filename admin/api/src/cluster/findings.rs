@@ -137,7 +137,7 @@ pub struct History {
     pub entries: Vec<HistoryEntry>,
     /// The number of earlier entries that exceed the limit.
     pub omitted: u64,
-    /// False below feature level 9, which keeps no history.
+    /// Always true.
     pub is_recorded: bool,
 }
 

@@ -107,7 +107,7 @@ pub struct MemberList {
 }
 
 impl MemberList {
-    /// From fields that every released version sends, so that a new program can restart an old one.
+    /// Which members store entries, could lead, and may be away.
     pub fn availability(&self) -> Availability {
         let id_of = |name: &String| self.members.iter().find(|it| it.name == *name).map(|it| MemberId(it.id));
         let condition = |member: &MemberInfo| MemberCondition {
@@ -133,7 +133,7 @@ impl MemberList {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterSummary {
-    /// The overall health. Absent in version 0.1.0.
+    /// The overall health.
     pub verdict: Option<ClusterVerdict>,
     /// The minimum election timeout, which adapts to network and disk latency.
     pub election_timeout_ms: u64,
@@ -163,7 +163,7 @@ pub struct ClusterSummary {
     pub outages: Vec<String>,
     /// Problems with individual members, each with the recommended action.
     pub advice: Vec<String>,
-    /// `advice` and `warnings` with their codes and translations. Absent up to version 0.3.0.
+    /// `advice` and `warnings` with their codes and translations.
     pub findings: Vec<Finding>,
     /// The number of outages and faults that ended in the last 24 hours.
     pub recent_incidents: u64,

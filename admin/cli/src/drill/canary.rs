@@ -61,10 +61,3 @@ pub fn names(writes: &DrillWrites, drill: &str) -> BTreeSet<String> {
     let ranges = writes.ranges.iter().filter(|it| it.drill == tag);
     ranges.flat_map(|it| (it.first..=it.last).map(move |serial| format!("{prefix}{}-{serial}", it.writer))).collect()
 }
-
-/// The moment of the run from which a list that has just arrived is complete.
-pub fn listed_from(writes: &DrillWrites, now: u64) -> u64 {
-    // For differences between the leaders' clocks.
-    const MARGIN_SECS: u64 = 5;
-    writes.kept_for_secs.map_or(0, |secs| now.saturating_sub(secs.saturating_sub(MARGIN_SECS) * 1_000_000))
-}

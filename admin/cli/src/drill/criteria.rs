@@ -131,12 +131,9 @@ pub struct Condition {
     pub text: String,
 }
 
-/// The name of that condition in the JSON of released versions.
-const DRILLS_ENABLED: &str = "door";
-
 impl std::fmt::Display for Condition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}: {}", if self.name == DRILLS_ENABLED { "drills enabled" } else { &self.name }, self.text)
+        write!(f, "{}: {}", self.name, self.text)
     }
 }
 
@@ -171,7 +168,7 @@ pub fn preflight(before: &PreflightInput<'_>) -> Vec<Condition> {
     add("reachable", silent, "every member responds");
     let shut = names(&before.looks, |look| look.as_ref().is_ok_and(|look| !look.allowed));
     add(
-        DRILLS_ENABLED,
+        "drills enabled",
         describe("does not allow drills (set cluster.drills: true and restart it)", &shut),
         "every member allows drills",
     );
@@ -289,7 +286,7 @@ mod tests {
             now: late,
         };
         assert!(preflight(&before).iter().any(|c| c.name == "backup" && !c.holds && c.text.contains("16 minutes")));
-        assert_eq!(judged(Some(&fine), look(|look| look.allowed = false), true), "door");
+        assert_eq!(judged(Some(&fine), look(|look| look.allowed = false), true), "drills enabled");
         assert_eq!(judged(Some(&fine), look(|look| look.drill = Some("x".into())), true), "no other drill");
         assert_eq!(judged(Some(&fine), look(|look| look.frozen_until = Some("t".into())), true), "no freeze window");
         assert_eq!(judged(Some(&fine), vec![("hs2".into(), Err("refused".into()))], true), "reachable");

@@ -266,7 +266,8 @@ impl DisasterLab<'_> {
     /// Makes the survivor a new cluster of one.
     async fn recover(&mut self, survivor: &MemberLayout) -> Result<Duration, Problem> {
         let folder = path_text(&survivor.data);
-        let (plan, planning) = run_hsraft(&["recover", "plan", "--survivor", &folder, "-o", "json"], &[]).await?;
+        let (plan, planning) =
+            run_hsraft(&["cluster", "recover", "plan", "--survivor", &folder, "-o", "json"], &[]).await?;
         let plan: Value = serde_json::from_str(&plan).unwrap_or_default();
         let last = plan[0]["last_log"]
             .as_u64()
@@ -274,6 +275,7 @@ impl DisasterLab<'_> {
         self.note("plan", format!("recover plan shows log index {last} of {}", survivor.name));
         let last = last.to_string();
         let words = [
+            "cluster",
             "recover",
             "--force-new-cluster",
             "--data-dir",
@@ -292,7 +294,7 @@ impl DisasterLab<'_> {
         let (backups, key, data) =
             (self.scratch.path("backups"), self.scratch.path("recovery.key"), path_text(&first.data));
         let words =
-            ["snapshot", "restore", &backups, "--data-dir", &data, "--name", &first.name, "--recovery-key-file", &key];
+            ["backup", "restore", &backups, "--data-dir", &data, "--name", &first.name, "--recovery-key-file", &key];
         Ok(run_hsraft(&words, &[]).await?.1)
     }
 

@@ -43,23 +43,22 @@ pub async fn restore(run: &mut Run<'_>, repeat: u32) -> Result<(), Abort> {
     let backup = scratch.path("now.hsfull");
     files::write_bytes(std::path::Path::new(&backup), &bytes)
         .map_err(|error| Problem::of(&codes::FILE_UNWRITABLE, format!("{backup}: {error}")))?;
-    let (facts, _) = run_hsraft(&["snapshot", "inspect", &backup, "--names", "-o", "json"], &[]).await?;
+    let (facts, _) = run_hsraft(&["backup", "inspect", &backup, "--names", "-o", "json"], &[]).await?;
     let facts: serde_json::Value = serde_json::from_str(&facts).map_err(|error| {
         Problem::of(&codes::ANSWER_UNREADABLE, format!("cannot read the contents of the backup: {error}"))
     })?;
     let writes = serde_json::from_value(facts["drill_writes"].clone()).unwrap_or_default();
-    let (has, from) = (canary::names(&writes, &run.stage.id), canary::listed_from(&writes, run.log.now()));
+    let has = canary::names(&writes, &run.stage.id);
     // What is acknowledged before the backup begins must be in it.
     let acknowledged: BTreeSet<String> = {
         let ops = run.log.operations();
-        let written =
-            ops.iter().filter(|op| op.kind == OperationKind::Write && op.ok && op.begun >= from && op.answered < since);
+        let written = ops.iter().filter(|op| op.kind == OperationKind::Write && op.ok && op.answered < since);
         written.map(|op| op.serial.clone()).collect()
     };
     let missing = acknowledged.iter().filter(|name| !has.contains(name.as_str())).count() as u64;
 
     let folder = scratch.path("data");
-    let words = ["snapshot", "restore", &backup, "--data-dir", &folder, "--name", "drill", "--rehearsal", flag, &file];
+    let words = ["backup", "restore", &backup, "--data-dir", &folder, "--name", "drill", "--rehearsal", flag, &file];
     run_hsraft(&words, &[]).await?;
     let took = (run.log.now() - since) / 1000;
     run.value("restore", "ms", took);

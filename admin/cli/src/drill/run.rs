@@ -164,33 +164,24 @@ pub async fn run(stage: &DrillCluster, drill: &Drill, settings: &Settings, outpu
         let failed = ops.iter().filter(|op| op.kind == kind && !op.ok).count() as u64;
         measured.errors.insert(name.into(), failed);
     }
-    count(stage, &run.log, &ops, &mut measured, output).await;
+    count(stage, &ops, &mut measured, output).await;
     measured.ops = ops;
     measured
 }
 
 /// Looks for every acknowledged serial, and compares the members' states.
-async fn count(stage: &DrillCluster, log: &OperationLog, ops: &[Operation], measured: &mut RunResult, output: &Output) {
+async fn count(stage: &DrillCluster, ops: &[Operation], measured: &mut RunResult, output: &Output) {
     output.notice("canary writes stopped; comparing the data on the members");
-    let (mut have, mut from) = (Vec::new(), 0);
+    let mut have = Vec::new();
     for member in stage.members.iter() {
         match member.canary.get(&canary::path(&stage.id)).await {
-            Ok(writes) => {
-                from = from.max(canary::listed_from(&writes, log.now()));
-                have.push((member.name.clone(), canary::names(&writes, &stage.id)));
-            }
+            Ok(writes) => have.push((member.name.clone(), canary::names(&writes, &stage.id))),
             Err(problem) => {
                 _ = measured.aborted.get_or_insert(format!("cannot check the writes on {}: {problem}", member.name))
             }
         }
     }
-    if from > 0 {
-        let (t, ev) =
-            (from as f64 / 1e6, "earlier writes were not checked: below feature level 8, they are kept only briefly");
-        output.warn(&[format!("at {t:.0} s, {ev}")]);
-        measured.events.push(Event { t, kind: "unchecked".into(), ev: ev.into() });
-    }
-    measured.found = resilience::compare(&Vec::from_iter(ops.iter().filter(|op| op.begun >= from).cloned()), &have);
+    measured.found = resilience::compare(ops, &have);
     let doors: Vec<Client> = stage.members.iter().map(|member| member.canary.clone()).collect();
     measured.members = doors.len();
     measured.hashes = hashes(&doors).await;

@@ -38,8 +38,6 @@ const PORT_REOPENS_WITHIN: Duration = Duration::from_secs(3);
 /// A member of a lab cluster that the drill killed is started by another process if the drill is gone for this long.
 const RESTART_FALLBACK: Duration = Duration::from_secs(60);
 
-const TOO_OLD: &str = "runs version 0.2.0 or earlier: finish the upgrade, or run the drill with that version";
-
 /// One member as the driver reaches it.
 #[derive(Clone)]
 pub struct DrillMember {
@@ -123,15 +121,9 @@ impl DrillCluster {
         let one = |member: &DrillMember| {
             let member = member.clone();
             async move {
-                let look = member.look(false).await.map_err(|problem| {
-                    match problem.code().number == codes::UNAUTHORIZED.number {
-                        true => format!("{problem}; if it {TOO_OLD}"),
-                        false => problem.to_string(),
-                    }
-                });
+                let look = member.look(false).await.map_err(|problem| problem.to_string());
                 let is_own = |look: DrillStatus| match look.member == member.name {
-                    true if look.test_writes => Ok(look),
-                    true => Err(format!("it {TOO_OLD}")),
+                    true => Ok(look),
                     false => Err(format!("{} responds at its address; set cluster.client_url", look.member)),
                 };
                 (member.name.clone(), look.and_then(is_own))

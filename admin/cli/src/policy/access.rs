@@ -150,7 +150,7 @@ fn sources(from: &Place, nodes: &NodeGroup, sets: &[NodeSet]) -> String {
 
 fn names(group: &NodeGroup, sets: &[NodeSet]) -> String {
     let exceptions = group.except.iter().filter_map(|at| sets.get(*at)).map(|set| format!("except {set}"));
-    // Older members send no sets.
+    // Nodes without access have no sets.
     match (group.sets.is_empty(), group.count.saturating_sub(group.names.len())) {
         (false, _) => lines(&Vec::from_iter(group.sets_in(sets).map(ToString::to_string).chain(exceptions))),
         (true, 0) => group.names.join(", "),

@@ -79,7 +79,8 @@
     old
       ? curl('PUT', `${session.serverUrl}${KEYS}/${old.id}`, wanted)
       : command(
-          ...(isFederated ? ['oauth-clients', 'federated', 'create', ...trustFlags] : ['oauth-clients', 'create']),
+          'oauth-clients',
+          ...(isFederated ? ['federated', 'create', ...trustFlags] : ['create']),
           ...(wanted.scopes.length > 0 ? wanted.scopes : ['SCOPE']).flatMap((scope) => ['--scope', scope]),
           ...tags.flatMap((tag) => ['--tag', tag]),
           ...(wanted.description ? [`--description=${wanted.description}`] : []),

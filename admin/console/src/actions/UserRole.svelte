@@ -19,8 +19,7 @@
 
   const managed = untrack(() => all.filter(({ id }) => user.manages?.users.includes(id)));
   const members = $derived(all.filter(({ id, role }) => role === 'member' && id !== user.id));
-  // Older members send no role.
-  let role = $state<Role>(user.role ?? 'member');
+  let role = $state<Role>(user.role);
   let names = $state(managed.map(({ name }) => name));
   let tags = $state(user.manages?.tags ?? []);
   let roleTags = $state(user.manages?.roleTags ?? []);

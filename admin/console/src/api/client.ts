@@ -177,7 +177,7 @@ export class ClusterClient {
         isSignedOut ||= outcome.problem.kind === 'signed-out';
         if (outcome.problem.kind === 'unreachable') this.#failedAt.set(outcome.endpoint.url, Date.now());
         if (running.size > 0 || next < order.length) continue;
-        // All were asked. While an older program still runs on some members, they do not know newer sessions.
+        // All were asked, because a member that lags behind may not know the key of the session yet.
         if (isSignedOut) throw new Problem('signed-out', { message: problem.message }, 401);
         const pause = PAUSES[Math.min(round++, PAUSES.length - 1)]!;
         if (Date.now() + pause >= deadline) throw problem;

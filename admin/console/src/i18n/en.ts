@@ -215,7 +215,7 @@ export const en = {
     approved: (count: string) => `Approved: ${count}`,
     deleteTitle: (count: string) => `Delete ${count}?`,
     deleteText:
-      'A deleted machine is disconnected at once. An administrator can restore it for seven days, unless it is ephemeral or the cluster’s upgrade is not finalized.',
+      'A deleted machine is disconnected at once. An administrator can restore it for seven days, unless it is ephemeral.',
     deleteRoutes: (routes: string) => `These routes will lose the machine that serves them: ${routes}`,
     deleteType: (word: string) => `Type ${word} to confirm`,
     deleteSubmit: 'Delete',
@@ -922,7 +922,6 @@ export const en = {
     what: 'Event',
     ongoing: (span: string) => `${span} so far`,
     none: 'Nothing was recorded in this period.',
-    notRecorded: 'The history is recorded once the upgrade is finalized.',
     omitted: (count: number) => `${count.toLocaleString('en')} earlier. To list them, run: hsraft cluster history`,
   },
   webhooks: {

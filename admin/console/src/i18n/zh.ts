@@ -245,7 +245,7 @@ export const zh: Messages = {
     approve: '批准加入',
     approved: (count) => `已批准加入：${count}`,
     deleteTitle: (count) => `删除 ${count}？`,
-    deleteText: '设备会立即离开网络。管理员可在七天内将其恢复，但临时设备或集群升级尚未确认完成时除外。',
+    deleteText: '设备会立即离开网络。管理员可在七天内将其恢复，但临时设备除外。',
     deleteRoutes: (routes) => `以下路由将失去一台承载设备：${routes}`,
     deleteType: (word) => `请输入 ${word} 以确认`,
     deleteSubmit: '删除',
@@ -934,7 +934,6 @@ export const zh: Messages = {
     what: '事件',
     ongoing: (span) => `已持续 ${span}`,
     none: '这段时间没有记录。',
-    notRecorded: '完成升级后才会开始记录。',
     omitted: (count) => `另有 ${n(count)} 条更早的记录，可运行 hsraft cluster history 查看`,
   },
   webhooks: {

@@ -21,7 +21,6 @@
     {#snippet children(rows)}
       <ul>
         {#each rows as change, index (index)}
-          <!-- Older members send only the English texts. -->
           {@const behind = change.from && placeText(t, change.from)}
           <li>
             <NodeSets group={change.sources} sets={impact.sets} />

@@ -3,7 +3,7 @@
   import { lang } from '../i18n/index.svelte';
   import { cluster } from '../state/cluster.svelte';
   import { client } from '../state/session.svelte';
-  import { affectsVerdict, findingsOf, isOutage } from '../text/findings';
+  import { affectsVerdict, isOutage } from '../text/findings';
   import Findings from './Findings.svelte';
   import Popup from './Popup.svelte';
 
@@ -11,7 +11,7 @@
   let { children }: { children: Snippet } = $props();
   const t = $derived(lang.t);
   const status = $derived(cluster.status);
-  const findings = $derived(status ? findingsOf(status) : []);
+  const findings = $derived(status?.summary.findings ?? []);
   const outages = $derived(findings.filter(isOutage));
   const urgent = $derived([...findings.filter(affectsVerdict), ...outages]);
   const notes = $derived(findings.filter((finding) => !urgent.includes(finding)));

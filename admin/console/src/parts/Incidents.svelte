@@ -47,9 +47,9 @@
     </select>
   </header>
   <Loading of={found}>
-    {#snippet children({ entries, omitted, isRecorded })}
+    {#snippet children({ entries, omitted })}
       {#if entries.length === 0}
-        <p class="inner soft">{isRecorded ? t.incidents.none : t.incidents.notRecorded}</p>
+        <p class="inner soft">{t.incidents.none}</p>
       {:else}
         <table class="list">
           <thead>

@@ -13,8 +13,7 @@
     ['node', 'user'],
   );
 
-  // eslint-disable-next-line @typescript-eslint/no-useless-default-assignment -- older members omit it
-  function filters({ users, tags, systems, versions = [] }: NonNullable<NodePage['facets']>) {
+  function filters({ users, tags, systems, versions }: NonNullable<NodePage['facets']>) {
     const counted = (all: { id?: string; name: string; count: number }[]) =>
       all.filter(({ name }) => name).map(({ id, name, count }) => ({ value: id ?? name, text: `${name} (${count})` }));
     const spans = [1, 7, 30, 90].map((days) => ({ value: String(days * 86_400), text: t.machines.atLeastDays(days) }));

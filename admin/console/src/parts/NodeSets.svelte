@@ -31,7 +31,7 @@
       </details>
     {/if}
   {:else}
-    <!-- Machines without access have no sets, and older members send none. -->
+    <!-- Machines without access have no sets. -->
     <bdi>{group.names.join(', ')}</bdi>
     {#if group.count > group.names.length}<span class="soft">
         {t.common.andMore(group.count - group.names.length)}

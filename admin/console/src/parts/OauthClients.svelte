@@ -39,7 +39,7 @@
   const name = (key: TailscaleKey) => key.description || key.id;
   const mayChange = ({ scopes = [] }: TailscaleKey) => may.expireApiKey({ role: 'oauth_client', scopes }, undefined);
   const deleteLine = (key: TailscaleKey) =>
-    command(isFederated ? 'federated-identities' : 'oauth-clients', 'delete', `--id=${key.id}`);
+    command('oauth-clients', ...(isFederated ? ['federated'] : []), 'delete', `--id=${key.id}`);
 
   async function remove(key: TailscaleKey) {
     const { warnings = [] } = await changes.send<EmptyWithWarnings>({ path: `${KEYS}/${key.id}`, method: 'DELETE' });

@@ -13,8 +13,7 @@
 
   const PATH = '/api/v1/cluster/relay-hosts';
   const KINDS: Record<string, 'good' | 'bad'> = { up: 'good', down: 'bad' };
-  /** A member of an earlier version sends none. */
-  let { hosts = [] }: { hosts?: RelayHostInfo[] } = $props();
+  let { hosts }: { hosts: RelayHostInfo[] } = $props();
   const t = $derived(lang.t);
   const isAdmin = $derived(session.may.write('cluster'));
   let isAdding = $state(false);

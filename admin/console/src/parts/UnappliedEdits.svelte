@@ -1,12 +1,11 @@
 <script lang="ts">
   import { lang } from '../i18n/index.svelte';
   import { cluster } from '../state/cluster.svelte';
-  import { findingsOf } from '../text/findings';
   import Findings from './Findings.svelte';
 
   const CODES = ['edit_not_applied', 'more_edits_not_applied', 'file_invalid', 'file_differs'];
   const findings = $derived(
-    cluster.status ? findingsOf(cluster.status).filter(({ code }) => CODES.includes(code)) : [],
+    cluster.status?.summary.findings.filter(({ code }) => CODES.includes(code)) ?? [],
   );
 </script>
 

@@ -48,7 +48,6 @@ export async function changeNodes(
     all.changed += result.changed;
     all.refused.push(...result.refused);
     all.before.push(...result.before);
-    // Older members send no warnings.
     all.warnings.push(...(result.warnings ?? []));
   }
   if (nodes.length === 1 && all.refused.length === 1) throw new Problem('refused', all.refused[0]!, 400);

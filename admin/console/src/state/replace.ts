@@ -7,7 +7,6 @@ type Replace = (json: unknown) => Promise<unknown>;
 /** Notes the object's current version, and returns a function that replaces only that version. */
 export function replacerOf(path: string): Replace {
   const read = async (): Promise<Record<string, string>> => {
-    // Older members send no version.
     const etag = (await client.send({ path })).headers.get('ETag');
     return etag ? { 'If-Match': etag } : {};
   };

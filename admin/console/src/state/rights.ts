@@ -59,15 +59,11 @@ const PAGES: Partial<Record<string, Scope>> = {
 const readsOf = (role: Role) => (role === 'member' || role === 'delegated-admin' ? [] : SCOPES);
 
 type Owned = Pick<NodeRow, 'user' | 'tags'>;
-/** Older members send no role. */
-type Person = Pick<User, 'id'> & Partial<Pick<User, 'role'>>;
-/** Older members send no rights; they then follow from the session's role. */
-type SignedIn = Pick<Session, 'role' | 'user'> & Partial<Pick<Session, 'rights'>>;
+type Person = Pick<User, 'id' | 'role'>;
+type SignedIn = Pick<Session, 'user' | 'rights'>;
 
 export class Rights {
   readonly role: Role;
-  /** A member of an older version knows no roles of users, no suspension and no descriptions. */
-  readonly hasRoles: boolean;
   /** The id of the user whose machines and pre-auth keys it manages as that user. */
   readonly own: string | undefined;
   readonly manages: Managed | null;
@@ -77,13 +73,12 @@ export class Rights {
 
   constructor(session: SignedIn | null) {
     const rights = session?.rights;
-    this.role = rights?.role ?? ROLE_OF_KEY[session?.role ?? ''] ?? 'member';
-    this.hasRoles = rights !== undefined;
-    this.own = (rights?.selfService ?? this.role === 'member') ? session?.user?.id : undefined;
+    this.role = rights?.role ?? 'member';
+    this.own = rights?.selfService ? session?.user?.id : undefined;
     this.manages = rights?.manages ?? null;
     this.#user = session?.user?.id;
-    this.#read = rights?.read ?? readsOf(this.role);
-    this.#write = rights?.write ?? WRITES[this.role];
+    this.#read = rights?.read ?? [];
+    this.#write = rights?.write ?? [];
   }
 
   read(scope: Scope): boolean {
@@ -165,14 +160,14 @@ export class Rights {
 
   /** The roles that it may give this user. */
   rolesFor(user: Person): Role[] {
-    if (!this.hasRoles || !this.renameUser(user)) return [];
+    if (!this.renameUser(user)) return [];
     return ROLES.filter((role) => this.#covers(role) && this.#passesOwner(role));
   }
 
   suspend(user: Person): boolean {
     const isReached = this.write('users') || this.actFor('users', user);
     const isOutranked = user.role === 'admin' && !this.#covers('admin');
-    return this.hasRoles && isReached && !isOutranked && this.#passesOwner(user.role);
+    return isReached && !isOutranked && this.#passesOwner(user.role);
   }
 
   restore(user: Person): boolean {
@@ -195,7 +190,6 @@ export class Rights {
   /** The roles of API keys that it may create, the weakest first. */
   keyRoles(users: Person[]): KeyRole[] {
     if (!this.write('api_access_tokens')) return [];
-    if (!this.hasRoles) return ['read_only', 'admin', 'user'];
     const fixed = (['read_only', 'network_admin', 'it_admin', 'admin'] as const).filter((role) =>
       this.#covers(ROLE_OF_KEY[role]!),
     );

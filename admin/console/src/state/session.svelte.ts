@@ -77,8 +77,7 @@ class SessionState {
     this.#rereading = asked;
     const fresh = await asked;
     // The cookie may be that of another session.
-    // Older members send no rights.
-    if (fresh?.rights && fresh.keyPrefix === this.info.keyPrefix) this.info = { ...this.info, rights: fresh.rights };
+    if (fresh?.keyPrefix === this.info.keyPrefix) this.info = { ...this.info, rights: fresh.rights };
   }
 
   async signOut(): Promise<void> {

@@ -10,7 +10,7 @@ export function placeText(t: Messages, { kind, addresses, except, family }: Plac
   return [name, only, except.length > 0 && t.access.except(except.join(' '))].filter(Boolean).join(' ');
 }
 
-/** `english` is the server's text, for what this version cannot word: older members send no `access`. */
+/** `english` is the server's text, for what this version cannot word. */
 export function accessText(t: Messages, access: Access | undefined, english: string): string {
   const text = access && describe(t, access);
   if (!text) return english;

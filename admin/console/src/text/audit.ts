@@ -3,7 +3,7 @@ import type { AuditChange, AuditPage, AuditRecord } from '../api/types';
 import type { Messages } from '../i18n/en';
 import { valueText } from './format';
 
-/** By kind and id. Older members send none. */
+/** By kind and id. */
 export type Names = AuditPage['names'];
 
 /** Fields that hold ids, and the kind of object that they refer to. */

@@ -1,4 +1,4 @@
-import type { Finding, FindingText, Severity, TimedStatus } from '../api/types';
+import type { Finding, FindingText } from '../api/types';
 import type { Messages } from '../i18n/en';
 import { command } from './commands';
 
@@ -11,20 +11,6 @@ export function textOf(t: Messages, finding: Finding): FindingText {
 export function commandOf({ code, subject }: Finding): string | undefined {
   if (code === 'member_drained') return command('member', 'undrain', subject);
   if (code === 'different_state' || code === 'old_copy') return command('member', 'token', 'create', '--name', subject);
-}
-
-/** Every finding of a status. A member of an earlier version sends only English texts. */
-export function findingsOf({ summary, reasons }: TimedStatus): Finding[] {
-  const outages = summary.outages ?? [];
-  const plain = (severity: Severity) => (text: string) =>
-    ({ code: '', subject: '', severity, summary: text, text, translations: {} }) as Finding;
-  return (
-    summary.findings ?? [
-      ...reasons.map(plain('degraded')),
-      ...outages.map(plain('outage')),
-      ...summary.warnings.filter((text) => !outages.includes(text)).map(plain('warning')),
-    ]
-  );
 }
 
 export const affectsVerdict = ({ severity }: Finding): boolean => severity === 'degraded' || severity === 'critical';

@@ -26,9 +26,8 @@ export function memberState(t: Messages, status: TimedStatus, member: MemberInfo
   return { kind: 'good', text: t.cluster.follower };
 }
 
-/** `links` is absent from older members. */
-export function linkState(t: Messages, links: MemberLink[] | undefined, ends: string[], isLive: boolean): Shown {
-  const link = links?.find(({ members }) => ends.every((name) => members.includes(name)));
+export function linkState(t: Messages, links: MemberLink[], ends: string[], isLive: boolean): Shown {
+  const link = links.find(({ members }) => ends.every((name) => members.includes(name)));
   if (isLive && link?.state === 'broken') return { kind: 'bad', text: t.cluster.broken };
   if (isLive && link?.state === 'up' && link.roundTripUs !== null) {
     return { kind: 'good', text: milliseconds(link.roundTripUs) };

@@ -84,7 +84,7 @@
   const isNewUser = $derived(
     kind === 'user' && user.trim() !== '' && users.value !== undefined && matches.length === 0 && may.write('users'),
   );
-  const isSelfService = $derived(may.hasRoles && may.isSelfService(owner?.id));
+  const isSelfService = $derived(may.isSelfService(owner?.id));
   const waits = $derived(needsApproval && !isSelfService);
   const server = $derived(session.info?.serverUrl || cluster.status?.serverUrl || location.origin);
   const line = $derived(
@@ -173,8 +173,7 @@
     <strong>{t.add.keyFor(key.aclTags.join(', ') || (key.user?.name ?? ''))}</strong>
     <span class="tag">{key.reusable ? t.keys.reusable : t.keys.once}</span>
     {#if key.ephemeral}<span class="tag">{t.keys.ephemeral}</span>{/if}
-    <!-- eslint-disable-next-line @typescript-eslint/no-unnecessary-boolean-literal-compare -- older members omit it -->
-    {#if key.preauthorized === false}<span class="tag">{t.keys.needsApproval}</span>{/if}
+    {#if !key.preauthorized}<span class="tag">{t.keys.needsApproval}</span>{/if}
     <span class="soft">{t.keys.ends}: <Moment at={key.expiration} otherwise={t.common.never} /></span>
   </p>
 {/snippet}
@@ -262,7 +261,7 @@
                 <input type="checkbox" bind:checked={ssh} />{t.add.ssh}
               </label>{/if}
             <label class="tick"><input type="checkbox" bind:checked={ephemeral} />{t.add.ephemeral}</label>
-            {#if may.hasRoles && hasChoice && !isSelfService}<label class="tick">
+            {#if hasChoice && !isSelfService}<label class="tick">
                 <input type="checkbox" bind:checked={needsApproval} />{t.add.needsApproval}
               </label>{/if}
           </fieldset>
@@ -288,9 +287,9 @@
               <input bind:value={hostname} autocapitalize="off" autocomplete="off" spellcheck="false" maxlength="63" />
             </Field>
           {/if}
-          {#if may.hasRoles}<Field label={t.keys.description}>
+          <Field label={t.keys.description}>
               <input bind:value={description} autocomplete="off" maxlength="255" />
-            </Field>{/if}
+</Field>
           {#if isSelfService}<p class="soft">{t.add.ownKeys}</p>{/if}
 
           {#if problem}<ProblemText {problem} />{/if}

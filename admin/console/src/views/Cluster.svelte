@@ -30,7 +30,7 @@
   import { client, session } from '../state/session.svelte';
   import { command } from '../text/commands';
   import { saveFile } from '../text/csv';
-  import { affectsVerdict, findingsOf, isOutage } from '../text/findings';
+  import { affectsVerdict, isOutage } from '../text/findings';
   import { bytes, milliseconds, span, throughput } from '../text/format';
   import { memberState } from '../text/links';
 
@@ -40,7 +40,7 @@
   const isAdmin = $derived(session.may.write('cluster'));
   const certificates = resource(() => client.get<CertificateStatus>('/api/v1/cluster/certificates'), ['member']);
   const upgrade = resource(() => client.get<UpgradeStatus>('/api/v1/cluster/upgrade'), ['member', 'cluster']);
-  const findings = $derived(status ? findingsOf(status) : []);
+  const findings = $derived(status?.summary.findings ?? []);
   const found = $derived([...findings.filter(affectsVerdict), ...findings.filter(isOutage)]);
   const backupFindings = $derived(findings.filter(({ code }) => code.startsWith('backup_')));
   const backups = $derived((status?.members ?? []).filter((member) => member.backup !== null));
@@ -72,7 +72,7 @@
     await set(draining);
     changes.tell({
       text: (draining ? t.cluster.drained : t.cluster.undrained)(member.name),
-      command: command(draining ? 'drain' : 'undrain', member.name),
+      command: command('member', draining ? 'drain' : 'undrain', member.name),
       undo: () => set(!draining),
     });
   }

@@ -163,8 +163,7 @@
               </td>
               <td data-label={t.keys.kind}>
                 {key.reusable ? t.keys.reusable : t.keys.once}{key.ephemeral ? `, ${t.keys.ephemeral}` : ''}
-                <!-- Older members send no `preauthorized`; their keys always are. -->
-                {#if key.preauthorized === false}<span class="tag" title={t.add.needsApproval}>
+                {#if !key.preauthorized}<span class="tag" title={t.add.needsApproval}>
                     {t.keys.needsApproval}
                   </span>{/if}
               </td>
@@ -285,9 +284,9 @@
         </select>
       </Field>
     {/if}
-    {#if may.hasRoles}<Field label={t.keys.description}>
+    <Field label={t.keys.description}>
         <input bind:value={description} autocomplete="off" maxlength="255" />
-      </Field>{/if}
+</Field>
     <Field label={t.keys.life}>
       <select bind:value={days}>
         <option value={30}>{t.keys.month}</option>

@@ -181,7 +181,6 @@
                 <dd><bdi>{[node.os, node.osVersion].filter(Boolean).join(' ') || t.machine.noEndpoints}</bdi></dd>
                 <dt>{t.machine.version}</dt>
                 <dd>{node.clientVersion || t.machine.noEndpoints}</dd>
-                <!-- Older members send no update. -->
                 {#if node.update}<dt>{t.update.title}</dt>
                   <dd><ClientUpdate {node} onchange={() => found.read()} /></dd>{/if}
                 {#if node.model}<dt>{t.machine.model}</dt>
@@ -260,7 +259,6 @@
                 <h3>{t.machine.reachTo}</h3>
                 <Kinds sets={reach.value.sets} of={reach.value.to} />
               </div>
-              <!-- Older members send no services. -->
               {#if reach.value.services?.length}
                 <div>
                   <h3>{t.machine.reachServices}</h3>

@@ -11,7 +11,6 @@
   import { NODES } from '../state/nodes';
   import { resource } from '../state/resource.svelte';
   import { client } from '../state/session.svelte';
-  import { findingsOf } from '../text/findings';
   import { headline } from '../text/verdict';
 
   const READ_EVERY = 2_000;
@@ -47,7 +46,7 @@
       { text: g.overview.apiKeys, count: overview.expiringKeys, href: '#/keys' },
     ].filter(({ count }) => count > 0);
   });
-  const findings = $derived(status ? findingsOf(status) : []);
+  const findings = $derived(status?.summary.findings ?? []);
 </script>
 
 <div class="page">

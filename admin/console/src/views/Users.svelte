@@ -27,8 +27,7 @@
   const t = $derived(lang.t);
   const g = $derived(guide(lang.code));
   const may = $derived(session.may);
-  // Older members send no role.
-  const roleName = (user: User) => t.roles.names[user.role ?? 'member'];
+  const roleName = (user: User) => t.roles.names[user.role];
   const users = resource(allUsers, ['user']);
   // A check that changes no access causes no event.
   $effect(() => {
@@ -160,7 +159,7 @@
             rows={found}
             columns={[
               t.common.name,
-              ...(may.hasRoles ? [t.keys.role] : []),
+              t.keys.role,
               t.users.email,
               t.users.provider,
               t.users.machines,
@@ -183,12 +182,11 @@
                 </div>
                 {#if user.suspended}<div class="bad"><State kind="bad" text={t.users.suspended} /></div>{/if}
               </td>
-              {#if may.hasRoles}
                 <td data-label={t.keys.role}>
                   <span class="short">{roleName(user)}</span>
                   {#if user.manages}<div class="soft"><bdi>{managed(user)}</bdi></div>{/if}
                   {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
-                </td>{/if}
+</td>
               <td data-label={user.email ? t.users.email : undefined}><bdi>{user.email}</bdi></td>
               <td data-label={t.users.provider}>
                 {#if user.providerCheck}<ProviderCheck check={user.providerCheck} />{:else}<span class="soft short">

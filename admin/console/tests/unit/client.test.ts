@@ -161,7 +161,7 @@ describe('changes', () => {
 });
 
 describe('sessions', () => {
-  test('a member with an older program does not sign anybody out', async () => {
+  test('a member that refuses the session alone does not sign anybody out', async () => {
     const { client } = clusterOf({ hs1: 'unauthorized' });
     client.signInAgain = vi.fn();
     expect(await client.get('/api/v1/user')).toEqual({ member: 'hs2' });

@@ -23,7 +23,7 @@ function rightsOf(role: Role, more: Partial<SessionRights> = {}): Rights {
     manages: role === 'delegated-admin' ? { users: ['ci', 'me'], tags: ['tag:ci'] } : null,
     ...more,
   };
-  return new Rights({ role: 'user', user: { id: 'me', name: 'me' }, rights });
+  return new Rights({ user: { id: 'me', name: 'me' }, rights });
 }
 
 const user = (role: Role, id = 'other') => ({ id, name: id, role });
@@ -107,20 +107,4 @@ test('nobody grants more than they have', () => {
 test('a key without a user has no machines of its own', () => {
   const may = rightsOf('network-admin', { selfService: false });
   expect([may.addMachines, may.changeNode(node('me')), may.changeSomeNodes]).toEqual([false, false, true]);
-});
-
-describe('a member of an older version sends only the role', () => {
-  test('an administrator keeps all that this version has', () => {
-    const may = new Rights({ role: 'admin', user: null });
-    expect([may.write('cluster'), may.renameUser({ id: '1' })]).toEqual([true, true]);
-    expect([may.rolesFor({ id: '1' }), may.suspend({ id: '1' })]).toEqual([[], false]);
-    expect(may.keyRoles([])).toEqual(['read_only', 'admin', 'user']);
-  });
-
-  test('the others stay restricted', () => {
-    const reader = new Rights({ role: 'read_only', user: null });
-    expect([reader.role, reader.open('log'), reader.changeSomeNodes]).toEqual(['auditor', true, false]);
-    const own = new Rights({ role: 'user', user: { id: 'me', name: 'me' } });
-    expect([own.open('users'), own.changeNode(node('me')), own.changeNode(node('ci'))]).toEqual([false, true, false]);
-  });
 });

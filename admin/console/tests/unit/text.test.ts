@@ -9,7 +9,7 @@ import { namesIn, placeOf } from '../../src/text/policy';
 import { isTag } from '../../src/text/tags';
 import { onlineSteps } from '../../src/text/timeline';
 import { isNetwork, upLine } from '../../src/text/up';
-import { commandOf, findingsOf, textOf } from '../../src/text/findings';
+import { commandOf, textOf } from '../../src/text/findings';
 import { headline } from '../../src/text/verdict';
 
 test('a name cannot end a command', () => {
@@ -166,16 +166,6 @@ describe('the verdict', () => {
     expect(commandOf(finding('different_state'))).toBe('hsraft member token create --name hs2');
     expect(commandOf(finding('member_unreachable'))).toBeUndefined();
     expect(commandOf(finding('cut_off_from_leader'))).toBeUndefined();
-  });
-
-  test('takes the status of an older member, which sends only texts', () => {
-    const older = status('degraded', 0, three);
-    Object.assign(older.summary, { warnings: ['an outage', 'a note'], outages: ['an outage'] });
-    expect(findingsOf(older).map((found) => [found.severity, textOf(zh, found).text])).toEqual([
-      ['degraded', 'from the server'],
-      ['outage', 'an outage'],
-      ['warning', 'a note'],
-    ]);
   });
 });
 

@@ -13,7 +13,6 @@ use api::{
 use ipnet::IpNet;
 use policy::{Policy, PolicyUser, Ranges, Tailnet, UserRole, name_key};
 use serde_json::Value;
-use state_machine::Feature;
 
 use super::strings;
 
@@ -183,21 +182,14 @@ impl<'a> Selectors<'a> {
 
 fn tailnet(exported: &ExportedTailnet) -> Tailnet {
     let mut tailnet = Tailnet::default();
-    let first = exported.rows.users.iter().map(|user| user.id).min();
     for user in &exported.rows.users {
-        let role = match exported.feature_level >= Feature::UserRoles.level() {
-            true => user.role.in_policy(),
-            false if Some(user.id) == first => UserRole::Owner,
-            false => UserRole::Admin,
-        };
+        let role = user.role.in_policy();
         let (name, email, provider_id) = (user.name.clone(), user.email.clone(), user.provider_id.clone());
         let (id, groups) = (user.id.0, user.groups.clone());
         let user = PolicyUser { id, name, email, provider_id, groups, role, ..PolicyUser::default() };
         tailnet.users.insert(id, Arc::new(user));
     }
-    if exported.feature_level >= Feature::UniqueUserNames.level() {
-        tailnet.resolve_shared_names();
-    }
+    tailnet.resolve_shared_names();
     let nodes = exported.rows.nodes.iter().filter(|node| node.may_serve());
     tailnet.nodes = nodes.map(|node| (node.id.0, Arc::new(state_machine::policy_input::node(node, true)))).collect();
     tailnet

@@ -245,19 +245,6 @@ fn three_nodes(release: Release, policy: Value) -> HeadscaleDatabase {
 }
 
 #[test]
-fn a_policy_that_needs_a_higher_feature_level_is_refused() {
-    let planned_at = |feature_level| {
-        let target = Some(ImportTarget { feature_level, ..ImportTarget::default() });
-        let database = three_nodes(Release::V29, json!({"acls": [acl(&["ann@"], &["bob@:0-65535"])]}));
-        plan(database, &ImportOptions { target, now: NOW, ..ImportOptions::default() })
-    };
-    for level in [0, Feature::ThirdPolicyEdition.level() - 1] {
-        assert!(planned_at(level).unwrap_err().to_string().contains("hsraft cluster upgrade finalize"));
-    }
-    planned_at(Feature::ThirdPolicyEdition.level()).unwrap();
-}
-
-#[test]
 fn access_that_was_not_compared_stops_all_but_an_export() {
     let policy = json!({"acls": [acl(&["autogroup:admin"], &["bob@:22"])]});
     let refused = planned(three_nodes(Release::V26, policy.clone())).access.check_not_wider().unwrap_err();

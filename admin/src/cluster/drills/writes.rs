@@ -4,7 +4,7 @@ use api::{Empty, cluster::DrillWrites};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use state_machine::{Command, DrillWriter, Feature};
+use state_machine::{Command, DrillWriter};
 
 use super::check_id;
 use crate::{
@@ -30,22 +30,8 @@ pub async fn add(
 ) -> Result<Reply<Empty>, ApiError> {
     check_id(&drill)?;
     let DrillWriteRequest { writer, serial } = request;
-    if has_table(&api, &caller).await? {
-        api.propose(&caller, Command::DrillWrite { drill, writer, serial }).await?;
-    } else {
-        let id = DrillWriter::request_id(DrillWriter::tag(&drill), writer, serial);
-        api.backend.propose_as(id, (&caller.by).into(), Command::Report { reports: Vec::new() }).await??;
-    }
+    api.propose(&caller, Command::DrillWrite { drill, writer, serial }).await?;
     Ok(Reply(Empty {}))
-}
-
-/// Without it no command checks the caller, so this does.
-async fn has_table(api: &Api, caller: &Caller) -> Result<bool, ApiError> {
-    let has_table = api.backend.latest().has(Feature::DrillWrites);
-    if !has_table && caller.credential.is_some() {
-        api.confirm_for(caller).await?;
-    }
-    Ok(has_table)
 }
 
 /// Selects test writes.
@@ -80,12 +66,7 @@ pub async fn record(
     Json(request): Json<RecordDrillRequest>,
 ) -> Result<Reply<Empty>, ApiError> {
     check_id(&drill)?;
-    match has_table(&api, &caller).await? {
-        true => drop(api.propose(&caller, Command::RecordDrill { drill, verdict: request.verdict }).await?),
-        false => {
-            tracing::info!(drill, by = caller.by, "drill ended; the audit log records drills from feature level 8")
-        }
-    }
+    api.propose(&caller, Command::RecordDrill { drill, verdict: request.verdict }).await?;
     Ok(Reply(Empty {}))
 }
 
@@ -95,17 +76,15 @@ mod tests {
     async fn test_writes_keep_their_gaps_and_leave_one_audit_entry() {
         use serde_json::json;
 
-        for (level, ranges_left, entries) in [(7, 5, 0), (8, 0, 1)] {
-            let sample = crate::access::sample::Sample::at_level(level).await;
-            let state = || crate::backend::Backend::latest(&*sample.cluster);
-            let before = state().audit_log().len();
-            for serial in [0, 2, 1, 1, 4, u32::MAX] {
-                sample.done("POST", "/api/v1/cluster/drill/d/writes", json!({ "serial": serial })).await;
-            }
-            assert!(state().drill_writes().flat_map(|[.., first, last]| first..=last).eq([0, 1, 2, 4, u32::MAX]));
-            assert_eq!(sample.done("GET", "/api/v1/cluster/drill/e/writes", json!(null)).await["ranges"], json!([]));
-            sample.done("POST", "/api/v1/cluster/drill/d/result", json!({ "verdict": "PASS" })).await;
-            assert_eq!((state().drill_writes().count(), state().audit_log().len()), (ranges_left, before + entries));
+        let sample = crate::access::sample::Sample::new().await;
+        let state = || crate::backend::Backend::latest(&*sample.cluster);
+        let before = state().audit_log().len();
+        for serial in [0, 2, 1, 1, 4, u32::MAX] {
+            sample.done("POST", "/api/v1/cluster/drill/d/writes", json!({ "serial": serial })).await;
         }
+        assert!(state().drill_writes().flat_map(|[.., first, last]| first..=last).eq([0, 1, 2, 4, u32::MAX]));
+        assert_eq!(sample.done("GET", "/api/v1/cluster/drill/e/writes", json!(null)).await["ranges"], json!([]));
+        sample.done("POST", "/api/v1/cluster/drill/d/result", json!({ "verdict": "PASS" })).await;
+        assert_eq!((state().drill_writes().count(), state().audit_log().len()), (0, before + 1));
     }
 }

@@ -6,9 +6,9 @@ use api::{secrets::without_credentials, types::Time};
 use axum::{Extension, Json as Reply};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use state_machine::{Command, State, Webhook, WebhookFormat};
+use state_machine::{Command, Webhook, WebhookFormat};
 
-use super::{check_filters, check_level, choose_format, find, new_id, new_secret, parse_url, stored_secret};
+use super::{check_filters, choose_format, find, new_id, new_secret, parse_url, stored_secret};
 use crate::{
     caller::Caller,
     context::Api,
@@ -105,7 +105,7 @@ pub(crate) async fn create(
         let why = "the credentials in endpointUrl could not be read back; remove them, or run: hsraft cluster webhooks create";
         return Err(ApiError::invalid(why));
     }
-    check_subscriptions(&events, &*api.current().await?)?;
+    check_subscriptions(&events)?;
     let id = new_id(&api, &caller);
     let secret = api.backend.seal(&Webhook::secret(&id), new_secret(&api).as_bytes())?;
     let webhook = Webhook { id: id.clone(), url, events, format, ..Webhook::default() };
@@ -114,10 +114,10 @@ pub(crate) async fn create(
 }
 
 /// A webhook without subscriptions would get the default events.
-fn check_subscriptions(events: &BTreeSet<String>, state: &State) -> Result<(), ApiError> {
+fn check_subscriptions(events: &BTreeSet<String>) -> Result<(), ApiError> {
     match events.is_empty() {
         true => Err(ApiError::invalid("subscriptions is empty; name at least one event, such as nodeCreated")),
-        false => check_level(events, state),
+        false => Ok(()),
     }
 }
 
@@ -135,7 +135,7 @@ pub(crate) async fn change(
     RequiredJson(ChangeEndpointRequest { subscriptions }): RequiredJson<ChangeEndpointRequest>,
 ) -> Result<Reply<WebhookEndpoint>, ApiError> {
     let state = api.current().await?;
-    check_subscriptions(&subscriptions, &state)?;
+    check_subscriptions(&subscriptions)?;
     check_filters(&Webhook { events: subscriptions.clone(), ..Webhook::clone(find(&state, &id)?) }, &state)?;
     api.propose(&caller, Command::UpdateWebhook { id: id.clone(), events: Some(subscriptions), secret: None }).await?;
     Ok(Reply(view(find(&api.written(), &id)?)))

@@ -103,10 +103,3 @@ async fn nobody_gives_an_identity_more_than_they_have() {
     assert_eq!(setup.call(&manager, "POST", KEYS, takeover.clone()).await.0, 403);
     assert_eq!(setup.call(&manager, "PUT", &strong, takeover).await.0, 403);
 }
-
-#[tokio::test]
-async fn identities_wait_for_their_feature_level() {
-    let cluster = FakeCluster::at_level(6);
-    let (status, reply) = send(cluster.router(true), "", "POST", KEYS, identity(json!({})).to_string()).await;
-    assert!(status != 200 && reply["message"].as_str().unwrap().contains("level 7"), "{reply}");
-}

@@ -1,12 +1,9 @@
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
 use state_machine::NodeId;
 
 use crate::{
     access::sample::{Sample, credential},
     backend::Backend,
-    fake_cluster::FakeCluster,
 };
 
 fn path(node: u64, name: &str) -> String {
@@ -98,21 +95,6 @@ async fn custom_attributes_are_shown_only_to_callers_with_their_scope() {
         assert_eq!(list(&sample, who, node).await.to_string().contains("custom:blocked"), is_shown, "{who} {node}");
     }
     assert_eq!(sample.ask("dora", "GET", "/api/v1/node/8/posture", json!({})).await.0, 403);
-}
-
-#[tokio::test]
-async fn before_the_upgrade_is_finalized_attributes_can_only_be_read() {
-    let sample = Sample::of(FakeCluster::at_level(6), BTreeMap::new());
-    let key = sample.done("POST", "/api/v1/preauthkey", json!({ "aclTags": ["tag:web"] })).await;
-    sample.log_in(1, key["preAuthKey"]["key"].as_str().unwrap()).unwrap();
-    assert_eq!(list(&sample, "", 1).await["expiries"], json!({}));
-    for method in ["POST", "DELETE"] {
-        let (status, reply) = sample.ask("", method, &path(1, "custom:a"), json!({ "value": 1 })).await;
-        assert!(
-            status == 409 && reply["message"].as_str().unwrap().contains("hsraft cluster upgrade finalize"),
-            "{reply}"
-        );
-    }
 }
 
 #[tokio::test]

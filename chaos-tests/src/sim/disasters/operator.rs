@@ -89,7 +89,7 @@ pub async fn run_procedure(
     // A simulated disk has room for one database.
     machine.disk.put_back(None);
     let member = if is_recovered {
-        backup::recover(left, replaces, world).await?
+        backup::recover(left, replaces, Vec::new(), world).await?
     } else {
         let sealing = SealingKey::from_bytes(&shared.recovery.borrow().sealing_key).expect("it was read from a member");
         let state = RestoredState { replaces, ..end.state.clone().into() };

@@ -298,10 +298,9 @@ impl FailpointCluster {
         let path = |name: &str| root.join(name).display().to_string();
         let (backup, target) = (path("save.hsfull"), path("restored"));
         let socket = path("hs1/s");
-        self.cluster.word(0, &["snapshot", "save", &backup, "--socket", &socket]).await?;
+        self.cluster.word(0, &["backup", "save", &backup, "--socket", &socket]).await?;
         let key = path("hs1/data/sealing.key");
-        let words =
-            ["snapshot", "restore", &backup, "--data-dir", &target, "--name", "hs1", "--sealing-key-file", &key];
+        let words = ["backup", "restore", &backup, "--data-dir", &target, "--name", "hs1", "--sealing-key-file", &key];
         let words = [&words[..], &["--rehearsal"]].concat();
         let text = format!("{}={}", point.name, action.word());
         let (status, _, complaint) = self.cluster.run_command_with(0, &words, &[("HSRAFT_FAILPOINTS", &text)]).await?;

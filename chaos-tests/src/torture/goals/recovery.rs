@@ -91,7 +91,8 @@ pub async fn damaged_database(options: GoalRequest<'_>) -> Result<Vec<Measuremen
 async fn verify_stopped_member(cluster: &ProcessCluster, member: usize) -> Result<Duration> {
     let since = Instant::now();
     let data = cluster.members[member].data().display().to_string();
-    let (status, _, output) = cluster.run_command_with(member, &["verify", "--deep", "--data-dir", &data], &[]).await?;
+    let (status, _, output) =
+        cluster.run_command_with(member, &["cluster", "verify", "--deep", "--data-dir", &data], &[]).await?;
     ensure!(
         status.code() == Some(QUARANTINE),
         "bytes of a table were changed, and verify ended with {status}: {output}"
@@ -144,7 +145,7 @@ async fn restore_to_a_moment(options: GoalRequest<'_>) -> Result<Measurement> {
         let since = Instant::now();
         let mut lone = ProcessCluster::prepared(options.plan(1), ClusterNetwork::Loopback).await?;
         let [backups, key, data] = [&backups, &key, &lone.members[0].data()].map(|path| path.display().to_string());
-        let restore = ["snapshot", "restore", &backups, "--data-dir", &data, "--name", "hs1", "--at", &moment];
+        let restore = ["backup", "restore", &backups, "--data-dir", &data, "--name", "hs1", "--at", &moment];
         lone.word(0, &[&restore[..], &["--sealing-key-file", &key, "--rehearsal"]].concat()).await?;
         lone.start(0)?;
         lone.known().await?;

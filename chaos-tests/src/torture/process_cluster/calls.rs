@@ -77,7 +77,7 @@ impl ProcessCluster {
     /// Lets the nodes of this user enable tailnet lock.
     pub async fn allow_lock(&self, user: &str) -> Result<()> {
         self.ask_by_command(0, &["users", "set-role", user, "owner"]).await?;
-        self.ask_by_command(0, &["lock", "allow"]).await.map(drop)
+        self.ask_by_command(0, &["nodes", "lock", "allow"]).await.map(drop)
     }
 
     /// Runs a command with variables, however it ends: exit status, stdout, stderr.

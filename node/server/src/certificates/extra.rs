@@ -7,7 +7,7 @@ use std::{
 };
 
 use rustls::ServerConfig;
-use state_machine::{AcmeChallengeKind, CertificateRequest, Feature, State};
+use state_machine::{AcmeChallengeKind, CertificateRequest, State};
 
 use super::{
     acme::MANUAL_CERTIFICATE,
@@ -41,7 +41,7 @@ impl ExtraCertificates {
             };
             Some(CertificateRequest { name: name.clone(), challenge, ..model.clone() })
         };
-        let is_extra = |name: &&String| state.has(Feature::ExtraUrls) && main.is_none_or(|main| main.name != **name);
+        let is_extra = |name: &&String| main.is_none_or(|main| main.name != **name);
         self.names.iter().filter(is_extra).filter_map(request).collect()
     }
 

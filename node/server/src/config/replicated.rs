@@ -54,7 +54,7 @@ pub fn regions_for(state: &State, regions: &[DerpRegion]) -> Vec<DerpRegion> {
             && state.derp_regions().contains_key(&id.saturating_add(RENUMBER_BY))
             && regions.iter().all(|region| region.id != id.saturating_add(RENUMBER_BY))
     };
-    let mut regions: Vec<_> = regions.iter().map(|region| region.as_of(state.feature_level())).collect();
+    let mut regions = regions.to_vec();
     let mut ids: BTreeSet<u32> = regions.iter().map(|region| region.id).collect();
     for region in regions.iter_mut().filter(|region| of_member(region.id) || is_renumbered(region.id)) {
         let (old, mut new) = (region.id, region.id + RENUMBER_BY);

@@ -1,10 +1,10 @@
 //! Mistakes that YAML reads as something else, or reports where nobody looks for them.
 
-use policy::{saved_text::lookalike, wording::shown};
+use policy::saved_text::lookalike;
 
 /// The line, counted from 1, and what is wrong with it.
 pub fn mistake(text: &str) -> Option<(usize, String)> {
-    let found = text.lines().enumerate().find_map(|(index, line)| Some((index + 1, shown(in_line(line)?))));
+    let found = text.lines().enumerate().find_map(|(index, line)| Some((index + 1, in_line(line)?.to_owned())));
     found.or_else(|| {
         // Within braces tabs are allowed.
         api::yaml::parse::<yaml_serde::Value>(text).err().filter(|error| !error.is_over_limit())?;

@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode};
 use serde::{Deserialize, de::DeserializeOwned};
-use state_machine::{Feature, Node, NodeId, NodeReport, State, codes};
+use state_machine::{Node, NodeId, NodeReport, codes};
 use tailcfg::PingRequest;
 
 use super::{
@@ -43,7 +43,7 @@ impl HealthPolls {
         self.keep_alives = self.keep_alives.wrapping_add(1);
         let state = control.cluster.latest();
         let asked = state.node(node).filter(|node| is_due && is_asked(node) && may_write(&state, node))?;
-        state.has(Feature::ClientDiagnostics).then(|| question(control, asked.id, "health", "/debug/health"))
+        Some(question(control, asked.id, "health", "/debug/health"))
     }
 }
 
@@ -82,15 +82,15 @@ pub async fn answered(control: &Arc<Control>, peer: NoisePeer, path: &str, reque
             offered_services::take_answer(control, node.id, words.next().unwrap_or_default(), &body).await;
         }
         live_questions::TOPIC => control.open_questions.take_answer(node.id, words.next().unwrap_or_default(), &body),
-        _ => take_health(control, &state, node, &body).await,
+        _ => take_health(control, node, &body).await,
     }
     empty(StatusCode::NO_CONTENT)
 }
 
-async fn take_health(control: &Control, state: &State, node: &Node, response: &[u8]) {
+async fn take_health(control: &Control, node: &Node, response: &[u8]) {
     // An older client answers that it does not know the question.
     let Some(health) = health_from_wire(response) else { return };
-    if health != node.health && state.has(Feature::ClientDiagnostics) {
+    if health != node.health {
         let report =
             NodeReport { node: node.id, node_key: node.node_key, health: Some(health), ..NodeReport::default() };
         if let Err(error) = control.report(report).await {

@@ -30,7 +30,7 @@ use crate::{
 };
 
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// Without a quorum for so long, and for some election timeouts, is not an election any more.
+/// A quorum that is missing for longer than this, and than some election timeouts, is lost and not being elected.
 const PATIENCE: Duration = Duration::from_secs(4);
 /// The port stays closed for so long after the last client was sent away. Go dials again within 15 ms.
 const CLOSED_FOR: Duration = Duration::from_secs(2);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use state_machine::{Feature, LoginId, Node, findings};
+use state_machine::{LoginId, Node, findings};
 use url::Url;
 
 use super::Control;
@@ -13,7 +13,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(10);
 pub fn changed(control: &Control, node: &Node, authority: &str) -> Option<String> {
     let state = control.cluster.latest();
     let is_meant = |url: &&String| has_authority(url, authority);
-    if !state.has(Feature::ExtraUrls) || is_meant(&&node.login_url) {
+    if is_meant(&&node.login_url) {
         return None;
     }
     [&state.settings().server_url].into_iter().chain(&control.urls).find(is_meant).cloned()

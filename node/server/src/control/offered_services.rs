@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use state_machine::{Feature, Node, NodeId, NodeReport, OfferedService, OfferedServices, State};
+use state_machine::{Node, NodeId, NodeReport, OfferedService, OfferedServices, State};
 use tailcfg::PingRequest;
 use tokio::time::{Instant, sleep};
 
@@ -31,14 +31,10 @@ pub async fn watch_nodes(control: Arc<Control>) {
     let mut known = states.borrow_and_update().clone();
     while states.changed().await.is_ok() {
         let state = states.borrow_and_update().clone();
-        if known.has(Feature::Services) {
-            for change in known.nodes().diff(state.nodes()) {
-                if let DiffItem::Update { new: (id, _), .. } = change {
-                    control.streams.notify_node_changed(*id);
-                }
+        for change in known.nodes().diff(state.nodes()) {
+            if let DiffItem::Update { new: (id, _), .. } = change {
+                control.streams.notify_node_changed(*id);
             }
-        } else if state.has(Feature::Services) {
-            state.nodes().keys().for_each(|id| control.streams.notify_node_changed(*id));
         }
         known = state;
         sleep(GAP).await;
@@ -94,7 +90,7 @@ impl ServicePolls {
 fn missing_hash(state: &State, node: &Node) -> Option<String> {
     let hash = node.hostinfo.services_hash();
     let is_missing = !hash.is_empty() && !node.offered.is_for(&hash);
-    (is_missing && state.has(Feature::Services) && may_write(state, node)).then_some(hash)
+    (is_missing && may_write(state, node)).then_some(hash)
 }
 
 /// Stands for a hash in a URL: the client chose that text.

@@ -110,8 +110,8 @@ struct Placement {
 
 struct LastMove {
     process: DiscoKey,
-    at: Instant,
-    rest: Duration,
+    rests_until: Instant,
+    rests: world::Backoff,
 }
 
 impl Placement {
@@ -127,9 +127,9 @@ impl Placement {
         if !loads.keys().eq(&self.members) {
             *self = Placement { members: loads.keys().copied().collect(), ..Placement::default() };
         }
-        self.moved.retain(|_, last| now < last.at + last.rest + REST_MAX);
+        self.moved.retain(|_, last| now < last.rests_until + REST_MAX);
         let rests = |it: &Client| {
-            self.moved.get(&it.node).is_some_and(|last| last.process == it.process && now < last.at + last.rest)
+            self.moved.get(&it.node).is_some_and(|last| last.process == it.process && now < last.rests_until)
         };
 
         let mut moves = Vec::from_iter(clients.iter().filter_map(|it| Some((it, it.separation(me, loads)?))));
@@ -148,8 +148,12 @@ impl Placement {
             moves.iter().for_each(|_| self.rebalancer.note_moved());
         }
         for (client, _) in &moves {
-            let rest = self.moved.get(&client.node).map_or(REST_MIN, |last| (last.rest * 2).min(REST_MAX));
-            self.moved.insert(client.node, LastMove { process: client.process, at: now, rest });
+            let earlier = self.moved.remove(&client.node).map(|last| last.rests);
+            let mut rests = earlier.unwrap_or_else(|| world::Backoff::new(REST_MIN, REST_MAX));
+            self.moved.insert(
+                client.node,
+                LastMove { process: client.process, rests_until: now + rests.next_pause(), rests },
+            );
         }
         moves.into_iter().map(|(client, what)| (client.node, what)).collect()
     }

@@ -192,7 +192,7 @@ async fn clear_stale_sessions(cluster: &Cluster, by: &str, shared: &PresenceQueu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::control::member_loss::tests::tailnet;
+    use crate::leader::member_loss::tests::tailnet;
 
     #[test]
     fn a_member_closes_only_its_own_sessions_that_have_no_stream() {

@@ -17,7 +17,7 @@ use plan::{
     LoginProgress, RegistrationPlan, followed_login, is_authorized, must_be_certain, plan, progress, timestamp,
 };
 use state_machine::{
-    ClientRegistration, Command, Feature, LoginId, NodeId, Outcome, Refusal, State,
+    ClientRegistration, Command, LoginId, NodeId, Outcome, Refusal, State,
     codes::{self, ErrorCode},
 };
 use tailcfg::{Login, RegisterRequest, RegisterResponse, User, from_client_json};
@@ -35,33 +35,39 @@ use super::{
 const LOGIN_TAG: &str = api::key_format::LOGIN;
 const LOGIN_ID_LENGTH: usize = 24;
 
-/// The label under which a response is counted. Its status does not tell: a refusal is a 200 too.
-#[derive(Clone)]
-struct ResultLabel(&'static str);
-
-/// Marks a response that stands for the link to this login, which depends on the client's URL.
-#[derive(Clone)]
-struct OpenLogin(LoginId);
+/// What a registration comes to.
+enum Reply {
+    /// A refusal is one too, because clients show only the error of a 200.
+    Body(RegisterResponse),
+    /// The link to this login, which depends on the client's URL.
+    OpenLogin(LoginId),
+    /// The client tries again.
+    Failure(ControlResponse),
+}
 
 /// Answers a registration, and counts it.
 pub async fn answer(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
     let authority = request.uri().authority().map(ToString::to_string).unwrap_or_default();
-    let mut response = register(control, peer, request).await;
-    if let Some(OpenLogin(login)) = response.extensions_mut().remove() {
-        let (state, urls) = (control.cluster.latest(), (&control.urls[..], control.is_self_signed));
-        let auth_url = super::login_url::link(&state.settings().server_url, urls, &authority, &login);
-        response = respond(&RegisterResponse { auth_url, ..RegisterResponse::default() });
-    }
-    let result = response.extensions_mut().remove::<ResultLabel>().map_or("error", |label| label.0);
+    let (result, response) = match register(control, peer, request).await {
+        Reply::Body(body) if !body.error.is_empty() => ("refused", json(&body)),
+        Reply::Body(body) if body.node_key_expired => ("expired", json(&body)),
+        Reply::Body(body) => ("accepted", json(&body)),
+        Reply::OpenLogin(login) => {
+            let (state, urls) = (control.cluster.latest(), (&control.urls[..], control.is_self_signed));
+            let auth_url = super::login_url::link(&state.settings().server_url, urls, &authority, &login);
+            ("login", json(&RegisterResponse { auth_url, ..RegisterResponse::default() }))
+        }
+        Reply::Failure(response) => ("error", response),
+    };
     control.metrics.registrations.with_label_values(&[result]).inc();
     response
 }
 
-async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> ControlResponse {
+async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Bytes>) -> Reply {
     let mut request: RegisterRequest = match from_client_json(&request.into_body()) {
         Ok(request) => request,
         Err(error) => {
-            return error_response(
+            return failure(
                 StatusCode::BAD_REQUEST,
                 &codes::CLIENT_UNREADABLE,
                 format!("malformed registration: {error}"),
@@ -75,7 +81,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Byte
         return registration_error(&codes::CLIENT_TOO_OLD, too_old_text(version));
     }
     if request.node_key.is_zero() {
-        return error_response(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "a registration requires a NodeKey");
+        return failure(StatusCode::BAD_REQUEST, &codes::CLIENT_UNREADABLE, "a registration requires a NodeKey");
     }
     let decide =
         |state: &State| plan(state, control.now(), peer.machine_key, &request, followed_login(&request.followup));
@@ -91,14 +97,14 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Byte
     // A client makes a new key only once for each attempt, so it gets its signature together with the expiry.
     let old_key = match &planned {
         RegistrationPlan::Expired => Some(request.node_key),
-        RegistrationPlan::StartLogin | RegistrationPlan::Propose(Command::RegisterWithKey { .. }) => {
+        RegistrationPlan::StartLogin | RegistrationPlan::WithKey { .. } => {
             (is_new_key && request.node_key_signature.is_empty()).then_some(request.old_node_key)
         }
         _ => None,
     };
     let renewal = old_key.map(|key| lock::to_renew(&state, peer.machine_key, &key, &request));
     if let Some(node_key_signature) = renewal.filter(|signature| !signature.is_empty()) {
-        return respond(&RegisterResponse { node_key_signature, ..key_expired() });
+        return Reply::Body(RegisterResponse { node_key_signature, ..key_expired() });
     }
     request.node_key_signature = match lock::signature(&state, peer.machine_key, &request) {
         Ok(signature) => signature,
@@ -121,7 +127,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Byte
             peer.authenticated();
             registered(&state, node)
         }
-        RegistrationPlan::Expired => respond(&key_expired()),
+        RegistrationPlan::Expired => Reply::Body(key_expired()),
         RegistrationPlan::WrongMachine => {
             let message =
                 "node exists with a different machine key; to register a new node, run: tailscale up --force-reauth";
@@ -133,7 +139,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Byte
             registration_error(&codes::KEY_UNKNOWN, message)
         }
         RegistrationPlan::InvalidKey => key_refused(Refusal::KeyUnknown).await,
-        RegistrationPlan::Propose(Command::RegisterWithKey { prefix, secret_sha256, .. }) => {
+        RegistrationPlan::WithKey { prefix, secret_sha256 } => {
             upgrade_key_hash(control, &peer, &state, &prefix, &request).await;
             let client = registration(control, &peer, &request, version);
             let by = key_actor(&peer, &prefix);
@@ -152,7 +158,7 @@ async fn register(control: &Arc<Control>, peer: NoisePeer, request: Request<Byte
             Some(node) => propose(control, &peer.actor(node.id), Charge::to_node(node), command)
                 .await
                 .unwrap_or_else(|refusal| refused(&refusal)),
-            None => respond(&key_expired()),
+            None => Reply::Body(key_expired()),
         },
         RegistrationPlan::StartLogin => begin(control, &peer, &request, version).await,
         RegistrationPlan::AwaitLogin(login) => wait(control, &peer, &request, version, login).await,
@@ -203,34 +209,29 @@ fn registration(control: &Control, peer: &NoisePeer, request: &RegisterRequest, 
     }
 }
 
-async fn propose(
-    control: &Arc<Control>,
-    by: &str,
-    charge: Charge,
-    command: Command,
-) -> Result<ControlResponse, Refusal> {
+async fn propose(control: &Arc<Control>, by: &str, charge: Charge, command: Command) -> Result<Reply, Refusal> {
     let applied = match control.propose_for(by, charge, command).await {
         Ok(applied) => applied,
         Err(NotWritten::Refused(refusal)) => return Err(refusal),
-        Err(error @ NotWritten::Throttled(..)) => return Ok(error.response()),
+        Err(error @ NotWritten::Throttled(..)) => return Ok(Reply::Failure(error.response())),
         Err(error @ NotWritten::NoQuorum(_)) => {
             tracing::warn!(%error, "registration failed");
             let message = "the cluster cannot accept registrations right now; try again";
-            return Ok(error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, message));
+            return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, &codes::NO_QUORUM, message));
         }
     };
     let state = control.cluster.latest();
     Ok(match applied.answer {
         Ok(Outcome::Registered(node) | Outcome::Node(node)) => registered(&state, node),
-        Ok(Outcome::KeyExpired(_) | Outcome::LoggedOut { .. }) => respond(&key_expired()),
-        Ok(Outcome::Login(id)) => open_login(id),
-        _ => respond(&RegisterResponse { machine_authorized: true, ..RegisterResponse::default() }),
+        Ok(Outcome::KeyExpired(_) | Outcome::LoggedOut { .. }) => Reply::Body(key_expired()),
+        Ok(Outcome::Login(id)) => Reply::OpenLogin(id),
+        _ => Reply::Body(RegisterResponse { machine_authorized: true, ..RegisterResponse::default() }),
     })
 }
 
-async fn begin(control: &Arc<Control>, peer: &NoisePeer, request: &RegisterRequest, version: u16) -> ControlResponse {
+async fn begin(control: &Arc<Control>, peer: &NoisePeer, request: &RegisterRequest, version: u16) -> Reply {
     let state = control.cluster.latest();
-    let source = state.has(Feature::LoginSources).then(|| peer.source.to_canonical());
+    let source = Some(peer.source.to_canonical());
     let mut client = ClientRegistration { source, ..registration(control, peer, request, version) };
     // A node's login does not depend on what others do at its address.
     let charge = match state.nodes_of_machine(&peer.machine_key).first() {
@@ -253,7 +254,7 @@ async fn wait(
     request: &RegisterRequest,
     version: u16,
     login: LoginId,
-) -> ControlResponse {
+) -> Reply {
     let mut states = control.cluster.watch();
     let time_limit = tokio::time::sleep(control.limits.followup_hold);
     let mut time_limit = std::pin::pin!(time_limit);
@@ -267,13 +268,8 @@ async fn wait(
         match progress(&state, control.now(), peer.machine_key, &login) {
             LoginProgress::Waiting => {}
             LoginProgress::Registered(node) => return registered(&state, node),
-            LoginProgress::Rejected(reason) => {
-                let error = if state.has(state_machine::Feature::ReasonCodes) {
-                    reason
-                } else {
-                    state_machine::wording::shown(&reason)
-                };
-                return respond(&RegisterResponse { error, ..RegisterResponse::default() });
+            LoginProgress::Rejected(error) => {
+                return Reply::Body(RegisterResponse { error, ..RegisterResponse::default() });
             }
             // Unknown, run out, or somebody else's: start over.
             LoginProgress::Over => return begin(control, peer, request, version).await,
@@ -281,27 +277,27 @@ async fn wait(
         tokio::select! { biased;
             () = peer.leaving.cancelled() => {
                 let why = "this member is shutting down; try another member";
-                return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, why);
+                return failure(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, why);
             }
             moved = states.changed() => if moved.is_err() {
-                return error_response(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member has stopped");
+                return failure(StatusCode::SERVICE_UNAVAILABLE, &codes::STOPPED, "this member has stopped");
             },
             // The same URL again: the client backs off and follows up once more.
-            () = time_limit.as_mut() => return open_login(login),
+            () = time_limit.as_mut() => return Reply::OpenLogin(login),
         }
     }
 }
 
-fn registered(state: &State, node: NodeId) -> ControlResponse {
+fn registered(state: &State, node: NodeId) -> Reply {
     let Some(node) = state.node(node) else {
-        return error_response(
+        return failure(
             StatusCode::SERVICE_UNAVAILABLE,
             &codes::NOT_FOUND,
             "the node was deleted during the request; try again",
         );
     };
     let owner = netmap::profile(state, node);
-    respond(&RegisterResponse {
+    Reply::Body(RegisterResponse {
         user: User { id: owner.id, display_name: owner.display_name.clone() },
         login: Login {
             id: owner.id,
@@ -316,37 +312,20 @@ fn registered(state: &State, node: NodeId) -> ControlResponse {
     })
 }
 
-fn respond(body: &RegisterResponse) -> ControlResponse {
-    let result = if !body.error.is_empty() {
-        "refused"
-    } else if body.node_key_expired {
-        "expired"
-    } else if !body.auth_url.is_empty() {
-        "login"
-    } else {
-        "accepted"
-    };
-    let mut response = json(body);
-    response.extensions_mut().insert(ResultLabel(result));
-    response
-}
-
 fn key_expired() -> RegisterResponse {
     RegisterResponse { node_key_expired: true, ..RegisterResponse::default() }
 }
 
-fn open_login(login: LoginId) -> ControlResponse {
-    let mut response = super::body::empty(StatusCode::OK);
-    response.extensions_mut().insert(OpenLogin(login));
-    response
-}
-
-fn refused(refusal: &Refusal) -> ControlResponse {
+fn refused(refusal: &Refusal) -> Reply {
     registration_error(refusal.code(), refusal)
 }
 
 /// An error for the user. Clients show the error of a 200, and `tailscale up` ends with it; of any other status they
 /// only write a log line, and try again for ever.
-fn registration_error(code: &ErrorCode, message: impl std::fmt::Display) -> ControlResponse {
-    respond(&RegisterResponse { error: format!("{message} [{code}]"), ..RegisterResponse::default() })
+fn registration_error(code: &ErrorCode, message: impl std::fmt::Display) -> Reply {
+    Reply::Body(RegisterResponse { error: format!("{message} [{code}]"), ..RegisterResponse::default() })
+}
+
+fn failure(status: StatusCode, code: &'static ErrorCode, message: impl Into<String>) -> Reply {
+    Reply::Failure(error_response(status, code, message.into()))
 }

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::terminal::{clean_line, is_control};
 use raft::Cluster;
-use state_machine::{Command, Feature, Node, NodeReport};
+use state_machine::{Command, Node, NodeReport};
 use tailcfg::{MapRequest, only_omits_slightly_more};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
@@ -67,17 +67,8 @@ async fn batch(cluster: Cluster, by: String, metrics: Metrics, mut waiting: mpsc
             let (mut reports, mut done) = (Vec::new(), Vec::new());
             while let Some(one) = rest.next_if(|one| reports.is_empty() || bytes + weight(&one.report) <= BYTES_MAX) {
                 bytes += weight(&one.report);
-                match holds(&cluster, one.report) {
-                    Some(report) => {
-                        reports.push(report);
-                        done.push(one.done);
-                    }
-                    // The client may have hung up meanwhile.
-                    None => _ = one.done.send(Ok(())),
-                }
-            }
-            if reports.is_empty() {
-                continue;
+                reports.push(one.report);
+                done.push(one.done);
             }
             metrics.report_batch.observe(reports.len() as f64);
             let result = match cluster.propose(&by, Command::Report { reports }).await {
@@ -98,18 +89,6 @@ async fn batch(cluster: Cluster, by: String, metrics: Metrics, mut waiting: mpsc
         }
         tokio::time::sleep(GAP).await;
     }
-}
-
-/// What the cluster can hold of a report while older programs may still be members; `None`: nothing.
-fn holds(cluster: &Cluster, mut report: NodeReport) -> Option<NodeReport> {
-    let state = cluster.latest();
-    if !state.has(Feature::ClientDiagnostics) {
-        (report.debug_flags, report.health) = (None, None);
-    }
-    report.services = report.services.filter(|_| state.has(Feature::Services));
-    report.lock_head = report.lock_head.filter(|_| state.has(Feature::TailnetLock));
-    let nothing = NodeReport { node: report.node, node_key: report.node_key, ..NodeReport::default() };
-    (report != nothing).then_some(report)
 }
 
 /// About how many bytes a report takes in the log.

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use raft::RaftStatus;
-use state_machine::{Command, Feature, NodeId, Session, SessionId, State};
+use state_machine::{Command, NodeId, Session, SessionId, State};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{control::Control, options::RouterProbes};
@@ -25,9 +25,6 @@ pub async fn run(control: Arc<Control>, probes: RouterProbes) {
 /// The routers with a standby, each with its stream and whether it counts as responding. One that was `probed` and has
 /// failed stays in the list when its standby leaves, so that it can recover.
 fn routers(state: &State, probed: impl Iterator<Item = NodeId>) -> Vec<(NodeId, Option<Session>, bool)> {
-    if !state.has(Feature::HealthProbes) {
-        return Vec::new();
-    }
     let router = |node| state.presence(node).map(|presence| (node, presence.session, !presence.unresponsive));
     let mut nodes = state.nodes_to_probe();
     nodes.extend(probed.filter(|node| state.presence(*node).is_some_and(|presence| presence.unresponsive)));

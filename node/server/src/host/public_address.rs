@@ -20,12 +20,7 @@ use crate::{
 const DNS_WITHIN: Duration = Duration::from_secs(5);
 
 /// For a machine that is about to join: the options with an address at which all members reach it. Otherwise unchanged.
-/// Calls `unchecked` when the member that was asked is too old for the check, which is also logged.
-pub async fn confirm_before_join(
-    options: Options,
-    world: &World,
-    unchecked: impl FnOnce(),
-) -> Result<Options, StartError> {
+pub async fn confirm_before_join(options: Options, world: &World) -> Result<Options, StartError> {
     let MemberStart::Join { addresses, token, .. } = &options.start else { return Ok(options) };
     // Nobody can dial a port that is chosen at the start.
     let has_port = options.peer_listen.port() != 0 && !options.peer_advertise.ends_with(":0");
@@ -41,10 +36,7 @@ pub async fn confirm_before_join(
         is_guessed: options.address_source == AddressSource::Guessed,
         within: options.join_within,
     };
-    let Some(address) = raft::check_address(&check, world).await? else {
-        unchecked();
-        return Ok(options);
-    };
+    let address = raft::check_address(&check, world).await?;
     Ok(learned(options, address))
 }
 

@@ -6,8 +6,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use futures::{StreamExt, stream::FuturesUnordered};
 use raft::Cluster;
 use state_machine::{
-    CHECK_LEASE, CHECK_SPACING, CheckResult, Command, Feature, Outcome, ProviderAnswer, State, Timestamp, TokenUse,
-    User, UserId,
+    CHECK_LEASE, CHECK_SPACING, CheckResult, Command, Outcome, ProviderAnswer, State, Timestamp, TokenUse, User, UserId,
 };
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -95,7 +94,6 @@ impl Checker {
         if !detail.is_empty() && detail != row.detail {
             tracing::info!(%user, why = detail, "the identity provider has not confirmed a user");
         }
-        let result = if state.has(Feature::ComparedRefusals) { result } else { result.as_of_level_8() };
         // Only this member has the new token, so it keeps trying. A repetition changes nothing.
         let finish = Command::FinishUserCheck { user, version, result: CheckResult { detail, ..result } };
         while cluster.propose(AUTHOR, finish.clone()).await.is_err() {

@@ -64,7 +64,7 @@ const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const DISCOVER_EVERY: Duration = Duration::from_secs(3600);
 /// Between two discoveries, whoever asks for one.
 const DISCOVER_PAUSE: Duration = Duration::from_secs(10);
-const AGAIN_FIRST: Duration = Duration::from_secs(1);
+const AGAIN_FIRST: Duration = Duration::from_secs(2);
 const AGAIN_LAST: Duration = Duration::from_secs(60);
 
 /// Why a sign-in failed at the provider.
@@ -195,13 +195,14 @@ impl Provider {
 
     /// Asks for metadata and keys: at once, every hour, and when somebody comes with a key that is not known.
     pub async fn discover_for_ever(self: Arc<Self>) {
-        let mut pause = AGAIN_FIRST;
+        let from_start = || world::Backoff::new(AGAIN_FIRST, AGAIN_LAST);
+        let mut backoff = from_start();
         loop {
             let began = Instant::now();
             let next = match self.fetch_metadata().await {
                 Ok(()) => {
                     self.report(findings::identity_provider_failing::CODE, None);
-                    pause = AGAIN_FIRST;
+                    backoff = from_start();
                     DISCOVER_EVERY
                 }
                 Err(DiscoveryFailure { why, wait }) => {
@@ -211,8 +212,7 @@ impl Provider {
                         Some(findings::identity_provider_failing(&why)),
                     );
                     tokio::time::sleep(wait.min(DISCOVER_EVERY)).await;
-                    pause = (pause * 2).min(AGAIN_LAST);
-                    pause
+                    backoff.next_pause()
                 }
             };
             tokio::select! { biased;

@@ -6,7 +6,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use health::RaftView;
-use state_machine::{Feature, Incident, NodeEventKind, Timestamp, findings};
+use state_machine::{Incident, NodeEventKind, Timestamp, findings};
 use tokio::time::{Instant, sleep};
 
 use super::{LOOK_EVERY, record};
@@ -33,7 +33,7 @@ pub async fn run(sender: WebhookSender, name: String) {
         sleep(LOOK_EVERY).await;
         let (state, view) = (cluster.latest(), RaftView::of(cluster));
         let Some(finding) = health::write_failures(&state, &view).pop() else {
-            if let Some(outage) = current.as_mut().filter(|it| it.is_confirmed && state.has(Feature::HealthHistory)) {
+            if let Some(outage) = current.as_mut().filter(|it| it.is_confirmed) {
                 outage.incident.ended.get_or_insert(view.now);
                 if !record(cluster, &name, vec![outage.incident.clone()]).await {
                     continue;

@@ -196,7 +196,8 @@ mod tests {
     #[test]
     fn people_read_who_did_what_and_no_secret() {
         let mut state = State::default();
-        let member = |name: &str| Member { name: name.into(), feature_level: 5, ..Member::default() };
+        let member =
+            |name: &str| Member { name: name.into(), feature_level: state_machine::FEATURE_LEVEL, ..Member::default() };
         let found = Member { id: MemberId(1), ..member("hs1") };
         let key = PreAuthKey {
             prefix: "p".repeat(12),
@@ -246,7 +247,7 @@ mod tests {
             lines,
             [
                 "cli: hs1 was admitted",
-                "cli: the cluster is at feature level 5",
+                "cli: the cluster is at feature level 10",
                 "cli: user ann was created",
                 "cli: pre-auth key 1 of ann was created",
                 "cli: node laptop of ann logged in by auth key",
@@ -275,7 +276,12 @@ mod tests {
     #[test]
     fn a_new_voter_is_told_with_how_many_there_are() {
         let mut state = State::default();
-        let member = Member { id: MemberId(1), name: "hs1".into(), ..Member::default() };
+        let member = Member {
+            id: MemberId(1),
+            name: "hs1".into(),
+            feature_level: state_machine::FEATURE_LEVEL,
+            ..Member::default()
+        };
         let found = Command::Found { cluster_id: "c".into(), member, settings: Settings::default(), secrets: vec![] };
         let entry = LogEntry { request: None, at: Timestamp(1), by: "cli".into(), command: found, api: None };
         state.apply_entry(Revision(1), &entry).unwrap();

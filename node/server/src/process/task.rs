@@ -5,7 +5,7 @@ use std::{panic::AssertUnwindSafe, time::Duration};
 use futures::{FutureExt, future::BoxFuture};
 use prometheus::IntCounterVec;
 use state_machine::Timestamp;
-use world::Clock;
+use world::{Backoff, Clock};
 
 /// After a proposal that failed: nobody leads, or the leader has just changed.
 pub const RETRY: Duration = Duration::from_millis(500);
@@ -20,7 +20,8 @@ type TaskFactory = Box<dyn Fn() -> BoxFuture<'static, ()> + Send>;
 pub async fn restart_on_panic(what: &'static str, panics: IntCounterVec, begin: TaskFactory) {
     // Registered at zero, so that the first panic is an increase.
     let panics = panics.with_label_values(&[what]);
-    let mut pause = RESTART_BACKOFF.0;
+    let from_start = || Backoff::new(RESTART_BACKOFF.0, RESTART_BACKOFF.1);
+    let mut backoff = from_start();
     loop {
         let begun = tokio::time::Instant::now();
         if AssertUnwindSafe(begin()).catch_unwind().await.is_ok() {
@@ -29,15 +30,15 @@ pub async fn restart_on_panic(what: &'static str, panics: IntCounterVec, begin: 
         panics.inc();
         if begun.elapsed() > RESTART_BACKOFF.1 {
             // It ran well for a while: this panic is unrelated.
-            pause = RESTART_BACKOFF.0;
+            backoff = from_start();
         }
+        let pause = backoff.next_pause();
         tracing::error!(
             task = what,
             again_in_secs = pause.as_secs(),
             "a background task panicked and is being restarted; this is a bug, please report the preceding log lines"
         );
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(RESTART_BACKOFF.1);
     }
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use futures::future::join_all;
 use raft::{Cluster, PortProbe, PublicPort};
-use state_machine::{Command, Feature, Member, MemberId, State, mutants};
+use state_machine::{Command, Member, MemberId, State, mutants};
 use tokio::time::{Instant, sleep};
 use url::Url;
 use world::World;
@@ -137,7 +137,7 @@ pub async fn withdraw_relays(cluster: Cluster, by: String) {
     loop {
         sleep(CONFIRM_EVERY).await;
         let state = cluster.latest();
-        if !cluster.is_leader() || !state.has(Feature::MemberRelayProbes) {
+        if !cluster.is_leader() {
             unknown_since.clear();
             continue;
         }

@@ -14,7 +14,7 @@ use std::{
 
 use futures::future::{join_all, select_ok};
 use raft::Cluster;
-use state_machine::{Command, DerpNode, DerpRegion, Feature, State};
+use state_machine::{Command, DerpNode, DerpRegion, State};
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
     time::{Instant, sleep, sleep_until, timeout},
@@ -43,7 +43,7 @@ pub async fn run(cluster: Cluster, interval: Duration, world: World, metrics: Me
         sleep_until(next).await;
         next = Instant::now() + interval;
         let state = cluster.latest();
-        let is_probed = |region: &&Arc<DerpRegion>| state.has(Feature::HealthProbes) && probed(region).next().is_some();
+        let is_probed = |region: &&Arc<DerpRegion>| probed(region).next().is_some();
         let regions: Vec<_> = state.derp_regions().values().filter(is_probed).collect();
         histories.retain(|id, history| regions.iter().any(|region| region.id == *id && region.nodes == history.nodes));
         let answers = join_all(regions.iter().map(|region| answers(region, &world))).await;

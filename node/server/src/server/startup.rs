@@ -357,12 +357,7 @@ impl ServerParts {
 
     async fn open_admin_socket(&self, control: &Control) -> Result<(), StartError> {
         let ServerParts { options, world, .. } = self;
-        let Some(path) = &options.unix_socket else { return Ok(()) };
-        let failed = || listen_error("the admin socket", path.display());
-        if let Some(folder) = path.parent() {
-            world.disk.create_dir_all(folder).map_err(failed())?;
-        }
-        let listener = world.net.listen_unix(path, options.unix_socket_mode).await.map_err(failed())?;
+        let Some(listener) = admin_socket(options, world).await? else { return Ok(()) };
         let api = self.api(control, true);
         let served = listen::local(listener, api, options.limits, control.tasks.clone(), self.closing.clone());
         self.serve_writes("local", control, served);
@@ -391,7 +386,7 @@ impl ServerParts {
             random: Arc::new(move |bytes: &mut [u8]| entropy.fill(bytes)),
             now: Arc::new(move || Timestamp(clock.now_ms())),
             noise_key: control.public_key().to_string(),
-            token_key: control.token_key,
+            request_id_key: control.request_id_key,
             leaving: self.closing.stop.clone(),
             trusted,
             limits: control.callers.clone(),
@@ -417,6 +412,16 @@ impl ServerParts {
             Err(error) => Err(raft::StartError::Engine(error.to_string()).into()),
         }
     }
+}
+
+/// None if the configuration has no such socket.
+pub(super) async fn admin_socket(options: &Options, world: &World) -> Result<Option<Box<dyn Listener>>, StartError> {
+    let Some(path) = &options.unix_socket else { return Ok(None) };
+    let failed = || listen_error("the admin socket", path.display());
+    if let Some(folder) = path.parent() {
+        world.disk.create_dir_all(folder).map_err(failed())?;
+    }
+    world.net.listen_unix(path, options.unix_socket_mode).await.map(Some).map_err(failed())
 }
 
 fn listen_error<A: ToString>(what: &'static str, address: A) -> impl FnOnce(io::Error) -> StartError {

@@ -13,8 +13,8 @@ use world::World;
 
 use crate::{
     certificates::{orders, text_records},
-    control::{client_updates, elapse, member_loss},
     host::addresses,
+    leader::{client_updates, elapse, member_loss},
     monitor,
     observe::{Metrics, activity_log},
     options::{CurrentOptions, MemberStart, Options, authorities},

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use admin::settings::values::{DERP_OVERRIDES, DERP_PATHS, RECORDS, SETTINGS, key_of};
+use admin::settings::values::{DERP_OVERRIDES, DERP_PATHS};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
-use state_machine::{Feature, MemberId, State};
+use state_machine::{MemberId, State};
 
-use super::files::{Files, Hashes, POLICY, cluster_hashes, hash, is_sign_in_rule};
+use super::files::{Files, Hashes, POLICY, cluster_hashes, is_sign_in_rule};
 use crate::config::fallback::Fallback;
 
 /// In place of a hash: a difference from the cluster is listed, and not applied.
@@ -24,8 +23,9 @@ pub struct Baseline {
     pub hashes: Hashes,
     /// The edits that have collided. They stay listed even if the cluster returns to the old value.
     pub conflicts: BTreeMap<String, Option<u64>>,
-    /// Edits from before the upgrade, which 0.2.0 would have applied only on a reload.
-    pub awaiting_reload: BTreeSet<String>,
+    /// Edits that an earlier release stored as not to be applied at a start. Loading turns them into differences.
+    #[serde(skip_serializing)]
+    awaiting_reload: BTreeSet<String>,
     /// The versions of the settings and of the policy when the files were last read.
     pub versions: (u64, u64),
     pub fallback: Option<Fallback>,
@@ -35,35 +35,32 @@ impl Baseline {
     /// `stored`: the content of the file, if there is one.
     pub fn load(stored: Option<&[u8]>, me: MemberId, files: &Files, state: &State) -> Baseline {
         let owner = (state.cluster_id().to_string(), me.0);
-        let is_damaged = match stored.map(serde_json::from_slice::<Baseline>) {
-            Some(Ok(baseline)) if baseline.owner == owner => return baseline,
-            read => read.is_some_and(|read| read.is_err()),
-        };
+        let read = stored.map(serde_json::from_slice::<Baseline>);
+        let (is_missing, is_damaged) = (read.is_none(), matches!(read, Some(Err(_))));
+        if let Some(mut baseline) = read.and_then(Result::ok).filter(|baseline| baseline.owner == owner) {
+            let unapplied = std::mem::take(&mut baseline.awaiting_reload);
+            baseline.hashes.extend(unapplied.into_iter().map(|name| (name, UNKNOWN)));
+            return baseline;
+        }
         let mut baseline =
             Baseline { owner, hashes: files.hashes(state), versions: versions(state), ..Baseline::default() };
-        let (cluster, earlier_edits) = (cluster_hashes(state), edited_before_upgrade(me, files, state));
-        let (is_founder, has_no_record) = (me == MemberId(1), !state.has(Feature::FileSettings));
-        let was_in_effect = state.policy_history().values().any(|it| Some(&*it.text) == files.policy.as_deref());
+        let (cluster, is_founder) = (cluster_hashes(state), me == MemberId(1));
+        // Releases before 0.3.0 kept no baseline, so nobody knows whether a difference is an edit.
+        let has_run_before = state.member(me).filter(|row| is_missing && row.incarnation > 1);
+        // In 0.1.0, which recorded nothing of the files, each member enforced the rules for sign-ins in its own.
+        let had_own_rules = has_run_before.is_some_and(|row| row.file_hashes.is_empty());
         for name in files.differences(state) {
             let (is_rule, is_absent) = (is_sign_in_rule(&name), !cluster.contains_key(&name));
-            // The first value that the cluster gets, and an edit that an earlier release has not applied.
-            let (is_first, is_edited) = match name.as_str() {
-                POLICY => (is_absent && is_founder, (earlier_edits.is_some() || has_no_record) && !was_in_effect),
-                DERP_PATHS => (is_absent && is_founder, earlier_edits.is_some()),
-                DERP_OVERRIDES => (is_absent, false),
-                _ => (
-                    is_rule && state.settings().oidc.is_none(),
-                    earlier_edits.as_ref().is_some_and(|keys| keys.contains(key_of(&name))),
-                ),
+            // The first value that the cluster gets.
+            let is_first = match name.as_str() {
+                POLICY | DERP_PATHS => is_absent && is_founder,
+                DERP_OVERRIDES => is_absent,
+                _ => is_rule && (state.settings().oidc.is_none() || (is_absent && had_own_rules)),
             };
-            let applies_at_start = is_rule || (key_of(&name) == RECORDS && files.watches_records);
-            if is_first || (is_edited && applies_at_start) {
+            if is_first {
                 baseline.copy(&name, &cluster);
-            } else if is_edited && (is_founder || name == POLICY) {
-                baseline.copy(&name, &cluster);
-                baseline.awaiting_reload.insert(name);
-            } else if is_edited || is_damaged || has_no_record || (is_rule && is_absent) {
-                // 0.2.0 took the differences of a joined or restored member for edits. A restriction is worth a mention.
+            } else if is_damaged || has_run_before.is_some() || (is_rule && is_absent) {
+                // A restriction that the cluster lacks is worth a mention at a new member too.
                 baseline.hashes.insert(name, UNKNOWN);
             }
         }
@@ -75,27 +72,9 @@ impl Baseline {
         self.hashes.remove(name);
         self.hashes.extend(from.get(name).map(|hash| (name.to_owned(), *hash)));
         self.conflicts.remove(name);
-        self.awaiting_reload.remove(name);
     }
 }
 
 pub fn versions(state: &State) -> (u64, u64) {
     (state.settings_version(), state.policy().map_or(0, |version| version.number))
-}
-
-/// The keys that differ from what 0.2.0 has recorded in the member's row; none if it has recorded nothing.
-fn edited_before_upgrade(me: MemberId, files: &Files, state: &State) -> Option<BTreeSet<&'static str>> {
-    let recorded = &state.member(me)?.file_hashes;
-    let fields = json!(files.settings);
-    let differs = |field: &str| {
-        let value = field.strip_prefix("oidc.").map_or(&fields[field], |rule| &fields["oidc"][rule]);
-        recorded.get(field).copied() != (!value.is_null()).then(|| hash(value))
-    };
-    let edited = SETTINGS.iter().filter(|it| match it.field {
-        _ if is_sign_in_rule(it.key) => differs(it.key),
-        "extra_records" => differs(it.field) || differs("dns_aliases"),
-        "nameservers" | "split_dns" => differs(it.field) || differs("with_exit_node"),
-        field => differs(field),
-    });
-    (!recorded.is_empty() && !state.has(Feature::SettingsHistory)).then(|| edited.map(|it| it.key).collect())
 }

@@ -7,7 +7,7 @@ use state_machine::{Command, Settings, State, shell_word};
 
 use super::{
     baseline::{self, ANY, Baseline},
-    files::{self, Files, Hashes, POLICY, cluster_hashes, is_sign_in_rule},
+    files::{self, Files, Hashes, POLICY, cluster_hashes},
 };
 use crate::config::replicated::{FILE_OF, regions_for};
 
@@ -37,7 +37,7 @@ impl Edits {
     }
 
     pub fn reloaded(&self, files: Files) -> Edits {
-        Edits::new(files, Baseline { awaiting_reload: BTreeSet::new(), ..self.baseline.clone() })
+        Edits::new(files, self.baseline.clone())
     }
 
     pub fn names(&self, state: &State) -> BTreeSet<String> {
@@ -74,9 +74,6 @@ impl Edits {
                     shell_word(&name)
                 );
                 plan.listed.insert(name, why);
-            } else if self.baseline.awaiting_reload.contains(&name) {
-                plan.listed
-                    .insert(name, "edited before the upgrade; on this member, run: hsraft settings reload".into());
             } else if let Some(why) = self.refused.get(&name) {
                 plan.listed.insert(name, why.clone());
             } else {
@@ -138,15 +135,6 @@ impl Edits {
             let changes = values::changes(&values::entries(&file), &values::entries(settings));
             BTreeSet::from_iter(changes.into_iter().map(|change| change.key).filter(|name| names.contains(name)))
         };
-        for name in lost(&names, &file.as_of(state.feature_level())) {
-            names.remove(&name);
-            // Until the cluster can store these two, each member follows its own file.
-            let follows_file = is_sign_in_rule(&name) || name == DERP_OVERRIDES;
-            let needs_cluster = name == "oidc.offboarding.enabled" && file.oidc.iter().any(|rules| rules.offboarding);
-            if !follows_file || needs_cluster {
-                listed.insert(name, "it needs a higher feature level; run: hsraft cluster upgrade finalize".into());
-            }
-        }
         let unmet = lost(&names, &merged(&names));
         listed.extend(self.refuse(&unmet, "the cluster has no dns.nameservers.global"));
         let names = &names - &unmet;

@@ -23,7 +23,6 @@ pub struct Files {
     pub policy: Option<String>,
     /// None beside `derp.urls`; the settings then have them as overrides.
     pub regions: Option<Vec<DerpRegion>>,
-    pub watches_records: bool,
     /// An empty file of records may be half written. Its watcher tells that from an empty list.
     pub knows_records: bool,
     /// While there are errors, only the watched file of records counts.
@@ -41,7 +40,6 @@ impl Files {
             knows_records: options.shared_errors.is_empty() && (has_records || !watches_records),
             errors: options.shared_errors.clone(),
             places: options.places.clone(),
-            watches_records,
             settings,
         }
     }
@@ -109,7 +107,7 @@ pub fn hashes(entries: Entries) -> Hashes {
     present.map(|(name, value)| (name, hash(&value))).collect()
 }
 
-/// As 0.2.0 computes it. Small numbers are free for marks.
+/// Baselines store it, so it never changes. Small numbers are free for marks.
 pub fn hash(value: &Value) -> u64 {
     u64::from_be_bytes(*Sha256::digest(value.to_string()).first_chunk().expect("32 bytes have a first 8")) | 1 << 63
 }

@@ -263,32 +263,30 @@ fn an_edit_for_all_members_is_applied_once_even_if_it_is_rolled_back() {
     }
 }
 
+/// As a member finds it at its first start on data of a release that kept no baseline.
+fn raised_from(level: u32) -> State {
+    let mut state = founded(level);
+    let member = Member { incarnation: 2, ..Member::clone(&state.members()[&MemberId(1)]) };
+    assert!(apply(&mut state, "hs1", Command::AnnounceMember { member }));
+    state.raised_to_serve()
+}
+
 #[test]
-fn an_edit_from_before_the_upgrade_waits_for_a_reload() {
-    let mut state = founded(7);
-    let fields = json!(**state.settings());
-    let hashes = fields.as_object().unwrap().iter().map(|(field, value)| (field.clone(), files::hash(value))).collect();
-    apply(&mut state, "hs1", Command::RecordFileSettings { member: MemberId(1), hashes });
+fn a_difference_from_before_there_were_baselines_is_listed_and_not_applied() {
+    let (mut state, mut text) = (raised_from(7), first_text());
     assert!(set(&mut state, "node.approval", "true"));
-    let mut text = first_text();
     text.insert("node.expiry", "1d".into());
-    let mut host = Host::new(1, &text, &mut state);
-    for (restarts, secs) in [(true, 0), (false, 86_400)] {
-        assert_eq!(host.read_again(&mut state, restarts).contains("node.expiry"), restarts);
-        assert_eq!((state.settings().node_expiry_secs, state.settings().node_approval), (secs, true));
-    }
+    let listed = Host::new(1, &text, &mut state).sync(&mut state);
+    assert!(listed.contains("node.expiry") && listed.contains("node.approval"), "{listed:?}");
+    assert_eq!((state.settings().node_expiry_secs, state.settings().node_approval), (0, true));
 }
 
 #[test]
 fn a_restriction_of_any_member_survives_when_the_rules_become_shared() {
     for strict in 0..2 {
-        let (mut state, mut texts) = (founded(6), [first_text(), first_text()]);
+        let (mut state, mut texts) = (raised_from(6), [first_text(), first_text()]);
         texts[strict].insert("oidc.allowed_groups", "staff".into());
-        let mut hosts = texts.map(|text| Host::new(2, &text, &mut state));
-        let member = Member { feature_level: FEATURE_LEVEL, ..Member::clone(&state.members()[&MemberId(1)]) };
-        apply(&mut state, "hs1", Command::AnnounceMember { member });
-        apply(&mut state, "cli", Command::RaiseFeatureLevel { level: FEATURE_LEVEL, at_once: true });
-        assert!(hosts.iter_mut().all(|host| host.sync(&mut state).is_empty()));
+        texts.iter().for_each(|text| drop(Host::new(1, text, &mut state)));
         assert_eq!(state.settings().oidc.as_ref().unwrap().allowed_groups, ["staff"]);
     }
 }

@@ -5,7 +5,7 @@ use std::{net::Ipv6Addr, time::Duration};
 use http::StatusCode;
 use node::options::RouterProbes;
 use serde_json::{Value, json};
-use state_machine::{Command, Feature, NodeCertificateMode, NodeId, ServiceSpec, Settings, State};
+use state_machine::{Command, NodeCertificateMode, NodeId, ServiceSpec, Settings, State};
 
 use crate::{
     common::{Connection, Machine, MapStream, Member},
@@ -22,7 +22,6 @@ struct Host {
 
 impl Host {
     async fn join(member: &Member, key: &str, number: u8, name: &'static str) -> Host {
-        until(member, |state| state.has(Feature::Services)).await;
         let (id, machine) = (NodeId(number.into()), Machine::new(number, name));
         let mut connection = machine.dial(member).await;
         machine.enter(&mut connection, key).await;

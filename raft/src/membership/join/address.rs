@@ -11,9 +11,7 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use futures::future::join_all;
-use ring::hmac;
 use serde::{Deserialize, Serialize};
 use state_machine::{Refusal, Timestamp};
 use tokio::{
@@ -23,14 +21,14 @@ use tokio::{
 use world::{Net, World};
 
 use crate::{
-    encoding::{Blob, PeerMethod, decode, encode},
+    encoding::{PeerMethod, decode, encode},
     interface::error::StartError,
     membership::{
         MembershipManager,
         join::{
-            JoinRefusal,
+            JoinRefusal, TokenSecret,
             client::{self, JoinError},
-            proof_input, refusal_with_code,
+            refusal_with_code,
             server::{find_token, verify},
         },
         token::JoinCredential,
@@ -38,10 +36,8 @@ use crate::{
     transport::{self, Caller},
 };
 
-/// Frame kind of the request. d730167 and older take it for a join request, fail to decode it and refuse.
+/// Frame kind of the request.
 pub const ADDRESS_REQUEST: u32 = 2;
-/// Takes the place of a joiner's public key in the proof, so that it is valid for no other request.
-const PURPOSE: &[u8] = b"hsraft address check";
 
 /// Enough for a SYN that is lost once.
 const DIAL_WITHIN: Duration = Duration::from_secs(3);
@@ -56,9 +52,8 @@ type Nonce = [u8; 16];
 #[derive(Serialize, Deserialize)]
 struct AddressRequest {
     token_checked_with: String,
-    proof: Blob,
-    #[serde(default)]
-    secret: zeroize::Zeroizing<String>,
+    #[serde(flatten)]
+    credential: TokenSecret,
     address: String,
     nonce: Nonce,
 }
@@ -101,17 +96,16 @@ pub struct AddressCheck<'a> {
     pub within: Duration,
 }
 
-/// The address at which all running members reach this machine; none: the member that was asked cannot check it.
-pub async fn check_address(check: &AddressCheck<'_>, world: &World) -> Result<Option<String>, StartError> {
+/// The address at which all running members reach this machine.
+pub async fn check_address(check: &AddressCheck<'_>, world: &World) -> Result<String, StartError> {
     let (token, nonce) = (JoinCredential::read(check.token)?, world.entropy.bytes());
     let (begun, mut failing_since) = (Instant::now(), None);
     let rounds = async {
         loop {
             let asked_at = Instant::now();
             let (error, give_up_at) = match ask_any(check, &token, nonce, world).await {
-                Ok(None) => return Ok(None),
-                Ok(Some((dialled, response))) => match judge(check, dialled, &response, &*world.net).await {
-                    Ok(address) => return Ok(Some(address)),
+                Ok((dialled, response)) => match judge(check, dialled, &response, &*world.net).await {
+                    Ok(address) => return Ok(address),
                     Err(why) => {
                         (StartError::AddressUnreachable(why), *failing_since.get_or_insert(asked_at) + REPEAT_FOR)
                     }
@@ -182,17 +176,17 @@ async fn connect(net: &dyn Net, address: &str) -> Result<world::BoxStream, Strin
     connected.unwrap_or_else(|_| Err(timed_out())).map_err(|error| error.to_string())
 }
 
-/// The first answer and the address that gave it; none: that member runs an older version.
+/// The first answer and the address that gave it.
 async fn ask_any<'a>(
     check: &AddressCheck<'a>,
     token: &JoinCredential,
     nonce: Nonce,
     world: &World,
-) -> Result<Option<(&'a str, AddressResponse)>, JoinError> {
+) -> Result<(&'a str, AddressResponse), JoinError> {
     let mut why = "no member address to join".to_owned();
     for member in check.members {
         match timeout(ASK_WITHIN, ask(member, check.advertise, token, nonce, world)).await {
-            Ok(Ok(response)) => return Ok(response.map(|response| (member.as_str(), response))),
+            Ok(Ok(response)) => return Ok((member, response)),
             Ok(Err(JoinError::Retry(error) | JoinError::StillAlive(error))) => why = format!("{member}: {error}"),
             Ok(Err(error)) => return Err(error),
             Err(_) => why = format!("{member}: no response within {} s", ASK_WITHIN.as_secs()),
@@ -207,32 +201,16 @@ async fn ask(
     token: &JoinCredential,
     nonce: Nonce,
     world: &World,
-) -> Result<Option<AddressResponse>, JoinError> {
+) -> Result<AddressResponse, JoinError> {
     let connection = client::call(member, token, world).await?;
-    let key = hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256());
-    let proof = hmac::sign(&key, &proof_input(&connection.exporter, PURPOSE, &nonce, address));
-    let proof = Blob(Bytes::copy_from_slice(proof.as_ref()));
     let request = AddressRequest {
         token_checked_with: token.id.clone(),
-        proof,
-        secret: token.secret(),
+        credential: TokenSecret::of(token),
         address: address.into(),
         nonce,
     };
     let answer = connection.ask(ADDRESS_REQUEST, encode(&request)).await?;
-    match decode::<Result<AddressResponse, JoinRefusal>>(&answer).map_err(JoinError::again)? {
-        Ok(response) => Ok(Some(response)),
-        Err(JoinRefusal::Member(why)) => {
-            tracing::warn!(
-                member,
-                address,
-                why,
-                "that member cannot check this host's address; joining without the check"
-            );
-            Ok(None)
-        }
-        Err(refusal) => Err(refusal.into()),
-    }
+    Ok(decode::<Result<AddressResponse, JoinRefusal>>(&answer).map_err(JoinError::again)??)
 }
 
 /// Both directions must work. `dialled`: where the member that answered was reached.
@@ -294,10 +272,10 @@ async fn dial_from_all_members(
     caller: &Caller,
     bytes: &[u8],
 ) -> Result<AddressResponse, JoinRefusal> {
-    let AddressRequest { token_checked_with, proof, secret, address, nonce } =
+    let AddressRequest { token_checked_with, credential, address, nonce } =
         decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
     let token = find_token(manager, caller, &token_checked_with).await?;
-    verify(manager, &token, &secret, &proof_input(&caller.exporter, PURPOSE, &nonce, &address), &proof)?;
+    verify(&token, &credential)?;
     if token.expires_at <= Timestamp(manager.replica.world.clock.now_ms()) {
         return Err(JoinRefusal::Token(refusal_with_code(&Refusal::TokenExpired)));
     }
@@ -316,7 +294,7 @@ async fn dial_from_all_members(
     let results = members.iter().map(|member| async move {
         match member.id == manager.replica.me {
             true => Some(dial_back(manager, request).await),
-            // One that runs an older version, or has just stopped, has no say.
+            // One that has just stopped has no say.
             false => {
                 let within = DIAL_WITHIN + PAUSE * 2;
                 transport::call(dialer.control(member.id), PeerMethod::DialBack, encode(request), within).await.ok()

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use ring::hmac;
 use state_machine::{
     Member,
     codes::{self, ErrorCode},
@@ -11,21 +10,21 @@ use state_machine::{
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tonic::transport::Endpoint;
-use world::{BoxStream, World};
+use world::{Backoff, BoxStream, World};
 
 use crate::{
     encoding::{Blob, decode, encode},
     interface::error::StartError,
     membership::{
         join::{
-            self, JoinRefusal, JoinRequest, JoinResponse, SHARED_CONFIG_PURPOSE, SHARED_CONFIG_REQUEST, SharedConfig,
-            SharedConfigRequest, proof_input,
+            JoinRefusal, JoinRequest, JoinResponse, SHARED_CONFIG_REQUEST, SharedConfig, SharedConfigRequest,
+            TokenSecret,
         },
         token::JoinCredential,
     },
     pki::{self, JoinerTls},
     transport::{
-        EXPORTER_LABEL, MESSAGE_BYTES_MAX,
+        MESSAGE_BYTES_MAX,
         proto::{Frame, peers_client::PeersClient},
     },
 };
@@ -66,26 +65,13 @@ pub async fn fetch_shared_config(
 
 async fn fetch_from(address: &str, token: &JoinCredential, world: &World) -> Result<SharedConfig, JoinError> {
     let called = call(address, token, world).await?;
-    let key = hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256());
-    let proof = hmac::sign(&key, &join::proof_input(&called.exporter, SHARED_CONFIG_PURPOSE, &[], ""));
     let question = encode(&SharedConfigRequest {
         token_asked_with: token.id.clone(),
         clock_ms: world.clock.now_ms(),
-        proof: Blob(bytes::Bytes::copy_from_slice(proof.as_ref())),
-        secret: token.secret(),
+        credential: TokenSecret::of(token),
     });
     let answer = called.ask(SHARED_CONFIG_REQUEST, question).await?;
-    match decode::<Result<SharedConfig, JoinRefusal>>(&answer).map_err(JoinError::again)? {
-        Ok(shared_config) => Ok(shared_config),
-        Err(JoinRefusal::Member(_)) => Err(JoinError::Final(StartError::Refused {
-            why: format!(
-                "the member at {address} runs an older version that does not send its configuration to joining \
-                 members; copy its configuration file to this host, then run: hsraft join … --config FILE"
-            ),
-            code: &codes::START_REFUSED,
-        })),
-        Err(refused) => Err(refused.into()),
-    }
+    Ok(decode::<Result<SharedConfig, JoinRefusal>>(&answer).map_err(JoinError::again)??)
 }
 
 /// How long a joiner waits for the member it replaces to become silent: the required silence plus the time until all
@@ -120,7 +106,7 @@ pub async fn ask(
         return Err(StartError::InvalidOption("no member address to join".into()));
     }
     let deadline = Instant::now() + within;
-    let mut pause = Duration::from_millis(200);
+    let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(3));
     // Since when the member to be replaced has been reported alive.
     let mut living: Option<Instant> = None;
     loop {
@@ -155,11 +141,11 @@ pub async fn ask(
             sleep(SILENCE_ASKED_EVERY).await;
             continue;
         }
+        let pause = backoff.next_pause();
         if Instant::now() + pause > deadline {
             return Err(StartError::Unreachable(why));
         }
         sleep(pause).await;
-        pause = (pause * 2).min(Duration::from_secs(3));
     }
 }
 
@@ -199,7 +185,6 @@ impl From<JoinRefusal> for JoinError {
 /// A connection to a member of the token's cluster, without a client certificate.
 pub struct JoinConnection {
     stream: TlsStream<BoxStream>,
-    pub exporter: [u8; 32],
     /// The CA certificate the server presented.
     pub authority: Vec<u8>,
 }
@@ -231,10 +216,8 @@ pub async fn call(address: &str, token: &JoinCredential, world: &World) -> Resul
         Err(_) if tls.wrong_pin() => return Err(JoinError::Final(StartError::WrongPin(address.into()))),
         Err(error) => return Err(JoinError::again(error)),
     };
-    let exporter =
-        stream.get_ref().1.export_keying_material([0u8; 32], EXPORTER_LABEL, None).map_err(JoinError::again)?;
     let authority = tls.authority().ok_or_else(|| JoinError::again("the server sent no CA certificate"))?;
-    Ok(JoinConnection { stream, exporter, authority })
+    Ok(JoinConnection { stream, authority })
 }
 
 async fn ask_one(
@@ -248,15 +231,12 @@ async fn ask_one(
     let called = call(address, token, world).await?;
     let public_key = pki::public_key(key).map_err(|error| JoinError::Final(StartError::engine(error)))?;
     let member = encode(member);
-    let hmac_key = hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256());
-    let proof = hmac::sign(&hmac_key, &proof_input(&called.exporter, &public_key, &member, replaces));
     let request = encode(&JoinRequest {
         token: token.id.clone(),
         public_key: Blob(public_key.into()),
         member: Blob(member.into()),
         clock_ms: world.clock.now_ms(),
-        proof: Blob(Bytes::copy_from_slice(proof.as_ref())),
-        secret: token.secret(),
+        credential: TokenSecret::of(token),
         replaces: replaces.into(),
         takes_successor: true,
     });

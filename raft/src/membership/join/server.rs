@@ -2,12 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use ring::hmac;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
-use state_machine::{
-    Command, Feature, JoinToken, Member, MemberId, MemberState, Outcome, Refusal, RequestId, Timestamp, codes,
-};
+use state_machine::{Command, JoinToken, Member, MemberId, MemberState, Outcome, Refusal, RequestId, Timestamp, codes};
 
 use crate::{
     encoding::{Blob, decode},
@@ -15,8 +12,8 @@ use crate::{
     membership::{
         MembershipManager,
         join::{
-            self, JoinRefusal, JoinRequest, JoinResponse, SHARED_CONFIG_PURPOSE, SharedConfig, SharedConfigRequest,
-            proof_input, refusal_with_code, with_code,
+            JoinRefusal, JoinRequest, JoinResponse, SharedConfig, SharedConfigRequest, TokenSecret, refusal_with_code,
+            with_code,
         },
     },
     pki::{self, renewal::CaTrust},
@@ -32,8 +29,7 @@ pub async fn serve_shared_config(
 ) -> Result<SharedConfig, JoinRefusal> {
     let question: SharedConfigRequest = decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
     let token = find_token(manager, caller, &question.token_asked_with).await?;
-    let input = join::proof_input(&caller.exporter, SHARED_CONFIG_PURPOSE, &[], "");
-    verify(manager, &token, &question.secret, &input, &question.proof)?;
+    verify(&token, &question.credential)?;
     compare_clocks(manager, question.clock_ms)?;
     let refusal = match () {
         () if token.is_spent() => Some(Refusal::TokenUsed),
@@ -41,7 +37,7 @@ pub async fn serve_shared_config(
         () => None,
     };
     match refusal {
-        Some(refusal) => Err(JoinRefusal::Token(join::refusal_with_code(&refusal))),
+        Some(refusal) => Err(JoinRefusal::Token(refusal_with_code(&refusal))),
         None => Ok(manager.shared_config.lock().expect("nobody panics while holding it").clone()),
     }
 }
@@ -66,8 +62,7 @@ pub async fn serve(manager: &Arc<MembershipManager>, caller: &Caller, bytes: &[u
 async fn admit(manager: &Arc<MembershipManager>, caller: &Caller, bytes: &[u8]) -> Result<JoinResponse, JoinRefusal> {
     let request: JoinRequest = decode(bytes).map_err(|error| JoinRefusal::Member(error.to_string()))?;
     let token = find_token(manager, caller, &request.token).await?;
-    let input = proof_input(&caller.exporter, &request.public_key.0, &request.member.0, &request.replaces);
-    verify(manager, &token, &request.secret, &input, &request.proof)?;
+    verify(&token, &request.credential)?;
     compare_clocks(manager, request.clock_ms)?;
 
     let member: Member = decode(&request.member.0).map_err(|error| JoinRefusal::Member(error.to_string()))?;
@@ -128,33 +123,9 @@ fn unknown_token() -> JoinRefusal {
 }
 
 /// Whether the caller knows the token's secret.
-pub fn verify(
-    manager: &MembershipManager,
-    token: &JoinToken,
-    secret: &str,
-    input: &[u8],
-    proof: &Blob,
-) -> Result<(), JoinRefusal> {
-    check_credential(
-        token,
-        secret,
-        (!manager.replica.latest.borrow().has(Feature::JoinSecrets)).then_some((input, proof)),
-    )
-}
-
-/// `proof`: its input and itself, while that is accepted.
-fn check_credential(token: &JoinToken, secret: &str, proof: Option<(&[u8], &Blob)>) -> Result<(), JoinRefusal> {
-    let is_known = match (secret, proof) {
-        ("", None) => {
-            let why = "the cluster does not admit members with hsraft 0.3.0 or older; upgrade this host";
-            return Err(JoinRefusal::Token(with_code(why, &codes::START_REFUSED)));
-        }
-        ("", Some((input, proof))) => {
-            hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256), input, &proof.0).is_ok()
-        }
-        // The time of the comparison tells nothing about the secret.
-        _ => Sha256::digest(secret)[..] == token.secret_sha256,
-    };
+pub(super) fn verify(token: &JoinToken, given: &TokenSecret) -> Result<(), JoinRefusal> {
+    // The time of the comparison tells nothing about the secret.
+    let is_known = Sha256::digest(given.secret.as_bytes())[..] == token.secret_sha256;
     is_known.then_some(()).ok_or_else(unknown_token)
 }
 
@@ -267,10 +238,10 @@ mod tests {
     #[test]
     fn the_stored_hash_of_a_token_admits_nobody() {
         let token = JoinToken { secret_sha256: Sha256::digest("secret").into(), ..JoinToken::default() };
-        let proof = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &token.secret_sha256), b"input");
-        let proof = Blob(proof.as_ref().to_vec().into());
-        let admits = |secret, proof| check_credential(&token, secret, proof).is_ok();
-        assert!(admits("secret", None) && !admits("", None) && !admits("wrong", Some((b"input", &proof))));
-        assert!(admits("", Some((b"input", &proof))) && !admits("", Some((b"other", &proof))), "below level 9");
+        let admits = |secret: &str| {
+            let proof = Blob(token.secret_sha256.to_vec().into());
+            verify(&token, &TokenSecret { secret: secret.to_owned().into(), proof }).is_ok()
+        };
+        assert!(admits("secret") && !admits("") && !admits(&hex::encode(token.secret_sha256)));
     }
 }

@@ -19,7 +19,12 @@ fn group(voters: u64, learners: u64, role: MemberRole, silent: &[u64]) -> (State
     let mut state = State::default();
     let mut apply =
         |id, command| state.apply(ApplyContext { at: Timestamp(1), revision: Revision(id) }, command).unwrap();
-    let named = |id: u64| Member { id: MemberId(id), name: format!("hs{id}"), ..Member::default() };
+    let named = |id: u64| Member {
+        id: MemberId(id),
+        name: format!("hs{id}"),
+        feature_level: state_machine::FEATURE_LEVEL,
+        ..Member::default()
+    };
     let (settings, secrets) = (Settings::default(), vec![]);
     apply(1, Command::Found { cluster_id: "c".into(), member: named(1), settings, secrets });
     for id in all.clone().skip(1) {

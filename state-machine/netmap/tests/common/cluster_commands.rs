@@ -27,7 +27,7 @@ impl Tailnet {
             }
             6 if fresh % 2 == 0 => self.apply(Command::RelayHealth { member: id, responds: is_on }),
             6 => self.apply(Command::RegionHealth { region: 910, responds: is_on }),
-            7 if is_on && self.state.has(Feature::ClockReset) => {
+            7 if is_on => {
                 self.now = Timestamp(self.now.0 - 600_000);
                 self.apply(Command::ResetClock)
             }

@@ -52,8 +52,8 @@ impl Tailnet {
             base_domain: "tail.example.net".into(),
             ..Settings::default()
         };
-        // Half of the seeds use a lower feature level.
-        let feature_level = if seed.is_multiple_of(2) { FEATURE_LEVEL } else { BASE_LEVEL };
+        // Half of the seeds begin at the previous release's level.
+        let feature_level = if seed.is_multiple_of(2) { FEATURE_LEVEL } else { SERVING_LEVEL };
         let relay = Some(relay("relay1"));
         let founder = Member { id: MemberId(1), name: "hs1".into(), relay, feature_level, ..Member::default() };
         tailnet.must(Command::Found { cluster_id: "c1".into(), member: founder, settings, secrets: vec![] });
@@ -215,7 +215,7 @@ impl Tailnet {
             let command = lock_commands::next(&self.latest(), true, |bound| self.roll(bound));
             return drop(self.apply(command));
         }
-        if self.state.has(Feature::Services) && self.roll(5) < 2 {
+        if self.roll(5) < 2 {
             return self.feature_command(node);
         }
         match self.roll(49) {
@@ -337,7 +337,6 @@ impl Tailnet {
                     1 => settings.taildrop = !settings.taildrop,
                     2 => settings.nameservers = vec!["1.1.1.1".into(), "https://dns.example.com/q".into()],
                     3 => settings.magic_dns = !settings.magic_dns,
-                    // Refused below its level.
                     6 => {
                         settings.node_certificates =
                             [NodeCertificateMode::Off, NodeCertificateMode::Answered, NodeCertificateMode::Updated]
@@ -362,11 +361,9 @@ impl Tailnet {
                 settings.nameservers = vec![["https://dns.nextdns.io/cc33", "9.9.9.9"][self.roll(2) as usize].into()];
                 let record = DnsRecord { name: "wiki".into(), kind: "A".into(), value: [192, 0, 2, 1].into() };
                 settings.extra_records = vec![record; self.roll(2) as usize];
-                if self.state.has(Feature::DnsAliases) {
-                    let alias = ["git", "ci", "git.corp.example"][self.roll(3) as usize];
-                    let target = [&row.given_name, "db", "web"][self.roll(3) as usize];
-                    settings.dns_aliases.insert(alias.into(), target.into());
-                }
+                let alias = ["git", "ci", "git.corp.example"][self.roll(3) as usize];
+                let target = [&row.given_name, "db", "web"][self.roll(3) as usize];
+                settings.dns_aliases.insert(alias.into(), target.into());
                 let seen = Box::new((**self.state.settings()).clone());
                 let _ = self.apply(Command::ReplaceSettings { seen, settings: Box::new(settings) });
             }

@@ -37,7 +37,7 @@ pub fn picture(state: &State, viewer: NodeId) -> Value {
         "https://tailscale.com/cap/tailnet-lock": [],
     });
     let user = own.user.filter(|_| own.tags.is_empty()).map(|user| state.user(user).unwrap());
-    if state.feature_level() < 7 || user.is_some_and(|user| matches!(user.role, Role::Owner | Role::Admin)) {
+    if user.is_some_and(|user| matches!(user.role, Role::Owner | Role::Admin)) {
         caps["https://tailscale.com/cap/is-admin"] = json!([]);
     }
     if let Some(update) = state.settings().auto_update {
@@ -297,9 +297,7 @@ fn tailnet(state: &State) -> policy::Tailnet {
         };
         tailnet.users.insert(id.0, user.into());
     }
-    if state.feature_level() >= 7 {
-        tailnet.resolve_shared_names();
-    }
+    tailnet.resolve_shared_names();
     for (id, row) in state.nodes().iter().filter(|(_, row)| !row.unapproved && !is_suspended(state, row)) {
         let routes: BTreeSet<IpNet> = row.hostinfo.routable_ips.intersection(&row.approved_routes).copied().collect();
         let node = policy::PolicyNode {
@@ -309,10 +307,9 @@ fn tailnet(state: &State) -> policy::Tailnet {
             ipv4: row.ipv4,
             ipv6: row.ipv6,
             routes: routes.into_iter().filter(|_| !row.locked_out).collect(),
-            online: state.presence(*id).is_some_and(|presence| presence.online)
-                && (!state.has(Feature::ExpiredRoutersOffline) || !row.is_expired(state.now())),
+            online: state.presence(*id).is_some_and(|presence| presence.online) && !row.is_expired(state.now()),
             hosts: state.hosts().keys().filter(|(host, _)| host == id).map(|(_, name)| name.clone()).collect(),
-            app_connector: state.feature_level() >= 7 && row.hostinfo.raw.contains(r#""AppConnector":true"#),
+            app_connector: row.hostinfo.raw.contains(r#""AppConnector":true"#),
             posture: state.posture_attributes(row),
         };
         tailnet.nodes.insert(id.0, node.into());

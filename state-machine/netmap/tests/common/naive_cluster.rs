@@ -51,7 +51,7 @@ fn is_in_service(member: &Member) -> bool {
 }
 
 fn backup<'a>(state: &'a State, owner: &Member) -> Option<&'a Member> {
-    let relays = || active(state).filter(|member| member.relay.is_some() && state.feature_level() >= 6);
+    let relays = || active(state).filter(|member| member.relay.is_some());
     let ring = || relays().filter(|it| it.id > owner.id).chain(relays().filter(|it| it.id < owner.id));
     ring().find(|it| !it.draining).or(ring().next())
 }

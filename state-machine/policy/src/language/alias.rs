@@ -122,11 +122,10 @@ impl DefinedNames {
         if let Some(name) = word.strip_prefix("autogroup:") {
             return auto_group(name, self.edition).map(|alias| (alias, None)).ok_or_else(|| AliasError {
                 message: format!("unknown autogroup {word:?}"),
-                hint: Some(match self.edition >= PolicyEdition::Fourth {
-                    true => "valid names are autogroup:member, tagged, self, internet, danger-all, owner, admin, network-admin, \
-                             it-admin and auditor; hsraft policy convert replaces those that only Tailscale has".into(),
-                    false => "there are autogroup:member, tagged, self, internet, danger-all, admin and owner".into(),
-                }),
+                hint: Some(
+                    "valid names are autogroup:member, tagged, self, internet, danger-all, owner, admin, network-admin, \
+                     it-admin and auditor; hsraft policy convert replaces those that only Tailscale has".into(),
+                ),
             });
         }
         if word == "*" {
@@ -137,7 +136,7 @@ impl DefinedNames {
                 true => plain(Alias::Group(word.to_owned())),
                 false => Err(AliasError {
                     message: format!("group not found: {word:?}"),
-                    hint: Some(match self.edition >= PolicyEdition::Fourth && word.contains('@') {
+                    hint: Some(match word.contains('@') {
                         true => format!(
                             "for a group of the identity provider, write {:?}",
                             word.replacen("group:", "oidc:", 1)
@@ -152,7 +151,7 @@ impl DefinedNames {
                 true => plain(Alias::Tag(word.to_owned())),
                 false => Err(AliasError {
                     message: format!("tag not found: {word:?}"),
-                    hint: Some(or_convert(self.edition, &format!("define it: \"tagOwners\": {{ {word:?}: [] }}"))),
+                    hint: Some(or_convert(&format!("define it: \"tagOwners\": {{ {word:?}: [] }}"))),
                 }),
             };
         }
@@ -161,7 +160,7 @@ impl DefinedNames {
         }
         if let Some(name) = word.strip_prefix("user:").filter(|name| !name.is_empty()) {
             let modern = modern_user(name);
-            return Ok((user(name), Some(format!("{word:?} is an older spelling: write {modern:?}"))));
+            return Ok((user(name), Some(format!("{word:?} is an old syntax: use {modern:?}"))));
         }
         if word.starts_with("ipset:") {
             return match self.ip_sets.get(word) {
@@ -189,10 +188,7 @@ impl DefinedNames {
         }
         let name = !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
         let hint = format!("for a user write {:?}; a host must be defined in \"hosts\"", modern_user(word));
-        Err(AliasError {
-            message: format!("{word:?}: invalid address"),
-            hint: name.then(|| or_convert(self.edition, &hint)),
-        })
+        Err(AliasError { message: format!("{word:?}: invalid address"), hint: name.then(|| or_convert(&hint)) })
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn read(
     let given = entries(capabilities, "app")?.iter().rfind(|(key, _)| key.name == APP_CONNECTORS);
     let Some((_, values)) = given.filter(|(_, values)| !values.is_null()) else { return Ok(()) };
     for value in list(values, APP_CONNECTORS)? {
-        match app(reader, names, value, targets).and_then(|app| within_limits(reader.edition, apps, app)) {
+        match app(reader, names, value, targets).and_then(|app| within_limits(apps, app)) {
             Ok(app) => apps.push(app),
             Err(error) if reader.edition >= PolicyEdition::Third => {
                 return Err(ReadError { message: format!("{APP_CONNECTORS}: {}", error.message), ..error });
@@ -65,12 +65,12 @@ pub(crate) fn fewer_routes() -> String {
     )
 }
 
-fn within_limits(edition: PolicyEdition, apps: &[ConnectorApp], app: ConnectorApp) -> Result<ConnectorApp, ReadError> {
+fn within_limits(apps: &[ConnectorApp], app: ConnectorApp) -> Result<ConnectorApp, ReadError> {
     let entries: usize = apps.iter().chain([&app]).map(|app| app.domains.len() + app.routes.len()).sum();
     if apps.len() >= APPS_MAX || entries > DOMAINS_AND_ROUTES_MAX {
         let limits = format!("at most {APPS_MAX} apps with {DOMAINS_AND_ROUTES_MAX} domains and routes are allowed");
         let routes: usize = apps.iter().chain([&app]).map(|app| app.routes.len()).sum();
-        let hint = match edition >= PolicyEdition::Fourth && routes > DOMAINS_AND_ROUTES_MAX / 2 {
+        let hint = match routes > DOMAINS_AND_ROUTES_MAX / 2 {
             true => fewer_routes(),
             false => "combine domains with *.example.com".into(),
         };

@@ -35,7 +35,7 @@ impl<'a> ObjectFields<'a> {
         for field in &mut self.fields {
             if let Some(given) = field.filter(|(key, _)| is_named(&key.name)) {
                 if found.is_some() {
-                    return Err(ReadError::new(given.0.at, format!("{name:?} is given twice")));
+                    return Err(ReadError::new(given.0.at, format!("{name:?} appears twice")));
                 }
                 found = Some(given);
                 *field = None;
@@ -67,7 +67,7 @@ impl<'a> ObjectFields<'a> {
         match self.fields.iter().flatten().find(|(key, _)| !key.name.starts_with('#')) {
             None => Ok(()),
             Some((key, _)) => Err(ReadError::new(key.at, format!("unknown field {:?}", key.name))
-                .hint(format!("known here: {}", self.known.join(", ")))),
+                .hint(format!("valid fields: {}", self.known.join(", ")))),
         }
     }
 }
@@ -90,7 +90,7 @@ pub(crate) fn list<'a>(value: &'a LocatedValue, what: &str) -> Result<&'a [Locat
 pub(crate) fn text<'a>(value: &'a LocatedValue, what: &str) -> Result<&'a str, ReadError> {
     match &value.tree {
         TreeValue::Text(text) => Ok(text),
-        _ => Err(ReadError::new(value.at, format!("{what} must be text in quotes, not {}", value.kind()))),
+        _ => Err(ReadError::new(value.at, format!("{what} must be a string, not {}", value.kind()))),
     }
 }
 
@@ -98,7 +98,7 @@ pub(crate) fn texts<'a>(value: &'a LocatedValue, what: &str) -> Result<Vec<(&'a 
     match &value.tree {
         TreeValue::List(items) => items.iter().map(|item| text(item, what).map(|text| (text, item.at))).collect(),
         TreeValue::Null => Ok(Vec::new()),
-        _ => Err(ReadError::new(value.at, format!("{what} must be a list of texts, not {}", value.kind()))
+        _ => Err(ReadError::new(value.at, format!("{what} must be a list of strings, not {}", value.kind()))
             .hint(format!("write \"{what}\": [ … ]"))),
     }
 }

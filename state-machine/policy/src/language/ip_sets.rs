@@ -114,13 +114,13 @@ impl<'a> Sets<'a> {
             return Err(NestedSetError::Wrong("the set would contain itself"));
         }
         if self.open.len() >= DEPTH_MAX {
-            return Err(NestedSetError::Wrong("sets stand too deep in each other"));
+            return Err(NestedSetError::Wrong("ipsets are nested too deeply"));
         }
         self.read(set).map_err(NestedSetError::Fault)?;
         let nets = self.read.get(set).map(|nets| &nets[..]).unwrap_or_default();
         self.copied += nets.len();
         match self.copied > COPIED_MAX {
-            true => Err(NestedSetError::Wrong("sets name each other too often")),
+            true => Err(NestedSetError::Wrong("ipsets refer to each other too often")),
             false => Ok(Ranges::of(nets)),
         }
     }

@@ -110,7 +110,7 @@ pub(crate) fn hosts(value: Option<&LocatedValue>) -> Result<BTreeMap<String, IpN
         let word = text(value, name)?;
         let Some(net) = alias::net(word.trim()) else {
             return Err(ReadError::new(value.at, format!("hosts[{name:?}]: {word:?}: invalid address"))
-                .hint("write an address or a prefix, such as 100.64.0.10 or 10.0.0.0/8; names are not looked up"));
+                .hint("write an address or a prefix, such as 100.64.0.10 or 10.0.0.0/8; DNS names are not resolved"));
         };
         hosts.insert(name.to_owned(), net);
     }
@@ -188,6 +188,6 @@ pub(crate) fn owner(
         // Only users, groups and tags are allowed here, so this must be a user.
         Err(_) if !word.trim().is_empty() && !word.contains([':', '/', '%', ' ']) => Ok(member(reader, word, at)),
         Err(error) => Err(ReadError { hint: error.hint, ..wrong(error.message) }),
-        Ok(_) => Err(wrong(format!("{word:?} cannot stand here")).hint("name users, groups or tags")),
+        Ok(_) => Err(wrong(format!("{word:?} is not allowed here")).hint("use users, groups or tags")),
     }
 }

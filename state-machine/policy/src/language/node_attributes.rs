@@ -76,8 +76,9 @@ fn attributes(
         }
         match effect_of(word) {
             Some(AttributeEffect::Harms(why)) if reader.edition >= PolicyEdition::Third => {
-                return Err(ReadError::new(at, format!("attr {word:?} is not allowed: {why}"))
-                    .hint(or_convert(reader.edition, "remove it")));
+                return Err(
+                    ReadError::new(at, format!("attr {word:?} is not allowed: {why}")).hint(or_convert("remove it"))
+                );
             }
             Some(AttributeEffect::Harms(_)) => {
                 reader.withheld.push((at, word.to_owned()));
@@ -132,7 +133,7 @@ fn pools(reader: &mut PolicyReader, fields: &mut ObjectFields, targets: &[Alias]
         let net = alias::net(word).ok_or_else(|| ReadError::new(at, format!("ipPool: {word:?}: invalid prefix")))?;
         if reader.edition >= PolicyEdition::Second {
             check_pool(&net).map_err(|what| {
-                let hint = "name a part of 100.64.0.0/10 without 100.100.0.0/24, 100.100.100.0/24 and 100.115.92.0/23";
+                let hint = "use a part of 100.64.0.0/10 without 100.100.0.0/24, 100.100.100.0/24 and 100.115.92.0/23";
                 ReadError::new(at, format!("IPPool({}): {what}", word.trim())).hint(hint)
             })?;
         }

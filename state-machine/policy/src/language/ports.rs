@@ -56,7 +56,7 @@ fn parse_range(edition: PolicyEdition, text: &str) -> Result<PolicyPorts, String
         return Err(wrong("first port must be >0, or use '*' for wildcard"));
     }
     if first > u64::from(u16::MAX) || last > u64::from(u16::MAX) {
-        return Err(wrong("ports end at 65535"));
+        return Err(wrong("the highest port is 65535"));
     }
     if last < first {
         return Err(wrong("first port must be less than or equal to last port"));

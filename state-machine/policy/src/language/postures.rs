@@ -52,7 +52,7 @@ pub(crate) fn sections(reader: &mut PolicyReader, fields: &mut ObjectFields) -> 
         }
         // A second definition must not replace a stricter one unnoticed.
         if postures.numbers.insert(key.name.clone(), postures.list.len()).is_some() {
-            return Err(ReadError::new(key.at, format!("{:?} is given twice", key.name)));
+            return Err(ReadError::new(key.at, format!("{:?} appears twice", key.name)));
         }
         postures.list.push(posture);
     }
@@ -71,7 +71,7 @@ fn refuse_sections(fields: &mut ObjectFields) -> Result<(), ReadError> {
     for name in ["postures", "defaultSrcPosture"] {
         if let Some(value) = fields.take(name)?.filter(|value| !is_empty(value)) {
             return Err(ReadError::new(value.at, format!("{name}: device postures are not supported"))
-                .hint("leave the section out: a rule that needs a posture would let nobody through"));
+                .hint("remove the section: a rule that requires a posture would never match"));
         }
     }
     Ok(())
@@ -144,7 +144,7 @@ pub(crate) fn of_rule(
     match given.first() {
         Some((_, at)) if reader.edition < PolicyEdition::Third => {
             Err(ReadError::new(*at, "srcPosture: device postures are not supported")
-                .hint("leave it out only if the rule may hold without it"))
+                .hint("remove it only if the rule is safe without it"))
         }
         Some(_) => named(postures, &given, "srcPosture"),
         None => {

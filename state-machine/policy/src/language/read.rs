@@ -132,8 +132,8 @@ fn sections(reader: &mut PolicyReader, tree: &LocatedValue) -> Result<Document, 
     }
     let own = |rule: &&Rule| rule.targets.iter().any(|target| target.alias == Alias::SelfNodes);
     if let Some(last) = document.rules.iter().filter(own).nth(OWN_RULES_MAX) {
-        return Err(ReadError::new(last.at, format!("at most {OWN_RULES_MAX} rules may be about autogroup:self"))
-            .hint("name several groups as src of one rule"));
+        return Err(ReadError::new(last.at, format!("at most {OWN_RULES_MAX} rules can use autogroup:self"))
+            .hint("combine several groups in the src of one rule"));
     }
     for value in bounded(fields.take("ssh")?, "ssh")? {
         document.ssh.push(ssh::rule(reader, &known, value)?);
@@ -178,9 +178,8 @@ fn refuse_foreign_sections(fields: &mut ObjectFields) -> Result<(), ReadError> {
         [("derpMap", "derp.paths in the configuration"), ("extraDNSRecords", "dns.extra_records in the configuration")]
     {
         if let Some(value) = fields.take(name)? {
-            return Err(
-                ReadError::new(value.at, format!("{name} is not part of the policy here")).hint(format!("use {place}"))
-            );
+            return Err(ReadError::new(value.at, format!("{name} is not part of the policy in hsraft"))
+                .hint(format!("use {place}")));
         }
     }
     Ok(())
@@ -192,7 +191,7 @@ fn bounded<'a>(value: Option<&'a LocatedValue>, what: &str) -> Result<&'a [Locat
     match items.len() {
         0..=RULES_MAX => Ok(items),
         many => Err(ReadError::new(value.at, format!("{what} has {many} entries, at most {RULES_MAX} are allowed"))
-            .hint("name groups and tags instead of single users and addresses")),
+            .hint("use groups and tags instead of individual users and addresses")),
     }
 }
 
@@ -262,12 +261,12 @@ fn ssh_test(
             Err(_) if word.starts_with("tag:") => return Err(wrong(format!("unknown tag {word:?}"))),
             Err(_) if word.starts_with("group:") => return Err(wrong(format!("unknown group {word:?}"))),
             Err(_) if !word.starts_with("autogroup:") => return Err(wrong(format!("unknown element {word:?}"))),
-            _ => return Err(wrong(format!("disallowed element {word:?}")).hint("name users, tags or hosts")),
+            _ => return Err(wrong(format!("disallowed element {word:?}")).hint("use users, tags or hosts")),
         }
     }
     let (accept, deny) = (words(fields.texts("accept")?), words(fields.texts("deny")?));
     let check = words(fields.texts("check")?);
-    // The error about an unknown field lists the known ones, so older editions must not look for this one.
+    // Older editions refuse this field as an unknown one.
     let attributes = match reader.edition >= PolicyEdition::Third {
         true => postures::of_test(reader.edition, &mut fields)?,
         false => PostureAttributes::default(),

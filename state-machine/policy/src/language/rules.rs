@@ -33,7 +33,7 @@ pub(crate) fn acl(
         Some((action, _)) if reader.edition >= PolicyEdition::Second && action.eq_ignore_ascii_case("accept") => {}
         Some((action, at)) => {
             return Err(ReadError::new(at, format!("action={action:?} is not supported"))
-                .hint("write \"accept\": what no rule accepts is denied"));
+                .hint("write \"accept\": traffic that no rule accepts is denied"));
         }
         None if reader.edition >= PolicyEdition::Third && !entries(value, "an ACL")?.is_empty() => {
             reader.warn(
@@ -268,7 +268,7 @@ fn protocol(edition: PolicyEdition, value: Option<&LocatedValue>) -> Result<Opti
             Some(number @ 0..=255) if number > 0 || edition < PolicyEdition::Second => Ok(Some(number as u8)),
             _ => Err(ReadError::new(*at, format!("unknown protocol {number}"))),
         },
-        Some(value) => Err(ReadError::new(value.at, format!("proto must be text in quotes, not {}", value.kind()))),
+        Some(value) => Err(ReadError::new(value.at, format!("proto must be a string, not {}", value.kind()))),
     }
 }
 

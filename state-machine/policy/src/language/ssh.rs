@@ -64,7 +64,7 @@ pub(crate) fn rule(
         }
     }
     let enforce_recorder = fields.flag("enforceRecorder")?;
-    // The error about an unknown field lists the known ones, so older editions must not look for this one.
+    // Older editions refuse this field as an unknown one.
     let postures = match reader.edition >= PolicyEdition::Third {
         true => postures::of_rule(reader, &names.postures, &mut fields)?,
         false => BitSet::default(),
@@ -96,7 +96,7 @@ fn users(edition: PolicyEdition, fields: &mut ObjectFields) -> Result<Vec<SshUse
         let name = word.trim();
         if name.is_empty() || name == "*" {
             let hint = "write autogroup:nonroot for every user but root";
-            let hint = if name == "*" { or_convert(edition, hint) } else { hint.to_owned() };
+            let hint = if name == "*" { or_convert(hint) } else { hint.to_owned() };
             return Err(ReadError::new(at, format!("user {word:?} is not valid")).hint(hint));
         }
         // Without a domain it is an ordinary name.
@@ -115,7 +115,7 @@ fn sources(
     names: &DefinedNames,
     fields: &mut ObjectFields,
 ) -> Result<Vec<Alias>, ReadError> {
-    let hint = "name users, groups, tags, autogroup:member or autogroup:tagged";
+    let hint = "use users, groups, tags, autogroup:member or autogroup:tagged";
     let fits = |alias: &Alias| is_owner(alias) || matches!(alias, Alias::Group(_));
     let given = fields.texts("src")?;
     given.into_iter().map(|(word, at)| end(reader, names, ("src", "src="), (word, at), fits, hint)).collect()
@@ -126,7 +126,7 @@ fn targets(
     names: &DefinedNames,
     fields: &mut ObjectFields,
 ) -> Result<Vec<Alias>, ReadError> {
-    let hint = "name users, tags, autogroup:self or autogroup:tagged; hosts and * cannot be told apart by SSH";
+    let hint = "use users, tags, autogroup:self or autogroup:tagged; SSH rules do not support hosts or *";
     let fits = |alias: &Alias| is_owner(alias) || *alias == Alias::SelfNodes;
     let given = fields.texts("dst")?;
     given.into_iter().map(|(word, at)| end(reader, names, ("dst", ""), (word, at), fits, hint)).collect()
@@ -151,7 +151,7 @@ fn end(
         Ok(Alias::Service(_)) => Err(ReadError::new(at, format!("invalid {field} {word:?}"))
             .hint("SSH rules do not support services: use the tag of the hosts")),
         Ok(alias) => {
-            let hint = if alias == Alias::Wildcard { or_convert(reader.edition, hint) } else { hint.to_owned() };
+            let hint = if alias == Alias::Wildcard { or_convert(hint) } else { hint.to_owned() };
             Err(ReadError::new(at, format!("invalid {field} {word:?}")).hint(hint))
         }
         Err(error) => {
@@ -173,7 +173,7 @@ fn whose_nodes(edition: PolicyEdition, sources: &[Alias], targets: &[Alias], at:
             }
             Alias::User(_) | Alias::Domain(_) | Alias::Member | Alias::Role(_) if tags => {
                 return Err(ReadError::new(at, "tags in SSH source cannot access user-owned devices")
-                    .hint("name tags as dst, or users as src"));
+                    .hint("use tags as dst, or users as src"));
             }
             Alias::User(_) if sources.iter().any(|source| *source != target) => {
                 let message =
@@ -182,11 +182,12 @@ fn whose_nodes(edition: PolicyEdition, sources: &[Alias], targets: &[Alias], at:
             }
             target if edition >= PolicyEdition::Second && is_several_people(target) => {
                 let message = format!(
-                    "SSH dst {:?} means nodes of several people: whoever src names could log in on other people's machines",
+                    "SSH dst {:?} includes nodes of several users, so users in src could log in to other users' nodes",
                     target.to_string()
                 );
-                let hint = "write \"dst\": [\"autogroup:self\"] to let people log in on their own machines; give shared machines a tag";
-                let hint = match edition >= PolicyEdition::Third && *target == Alias::Member {
+                let hint =
+                    "write \"dst\": [\"autogroup:self\"] to let users log in to their own nodes, and tag shared nodes";
+                let hint = match *target == Alias::Member {
                     true => format!("Headscale allows this, hsraft does not: {hint}"),
                     false => hint.to_owned(),
                 };

@@ -35,7 +35,7 @@ impl LocatedValue {
             TreeValue::Null => "null",
             TreeValue::Bool(_) => "true or false",
             TreeValue::Number(_) => "a number",
-            TreeValue::Text(_) => "text in quotes",
+            TreeValue::Text(_) => "a string",
             TreeValue::List(_) => "a list",
             TreeValue::Object(_) => "an object",
         }

@@ -1,5 +1,8 @@
 //! The fields of rows that the audit log contains. Written by hand for each kind of object: everything else stays out,
 //! so hashes, keys and sealed secrets cannot get into the log.
+//!
+//! Users, nodes and keys are taken apart without `..`, so that a new field does not compile until it is decided whether
+//! the log has it. Entries are replicated, so a further field in the log needs a feature level.
 
 use std::{collections::BTreeSet, fmt::Display};
 
@@ -57,45 +60,67 @@ pub fn of_lock(state: &crate::State) -> FieldList {
 
 impl AuditFields for User {
     fn facts(&self) -> FieldList {
+        #[rustfmt::skip]
+        let User {
+            name, display_name, email, provider_id, groups, ranges, role, delegation, suspended,
+            // The entry has them as its object and its time.
+            id: _, created_at: _,
+            // They only qualify the fields above.
+            provider: _, role_from_provider: _, suspended_by_delegate: _, renamed: _,
+            // It grants nothing.
+            profile_pic_url: _,
+        } = self;
         vec![
-            ("name", text(&self.name)),
-            ("display_name", text(&self.display_name)),
-            ("email", text(&self.email)),
-            ("provider_id", text(&self.provider_id)),
-            ("groups", list(&self.groups)),
-            ("ranges", list(&self.ranges)),
-            ("role", shown(Some(self.role).filter(|role| !role.is_member()))),
-            ("manages_users", list(&self.delegation.users)),
-            ("manages_tags", list(&self.delegation.tags)),
-            ("role_tags", list(&self.delegation.role_tags)),
-            ("suspended", flag(self.suspended)),
+            ("name", text(name)),
+            ("display_name", text(display_name)),
+            ("email", text(email)),
+            ("provider_id", text(provider_id)),
+            ("groups", list(groups)),
+            ("ranges", list(ranges)),
+            ("role", shown(Some(*role).filter(|role| !role.is_member()))),
+            ("manages_users", list(&delegation.users)),
+            ("manages_tags", list(&delegation.tags)),
+            ("role_tags", list(&delegation.role_tags)),
+            ("suspended", flag(*suspended)),
         ]
     }
 }
 
 impl AuditFields for Node {
     fn facts(&self) -> FieldList {
+        #[rustfmt::skip]
+        let Node {
+            given_name, hostname, user, tags, ipv4, ipv6, expiry, approved_routes, ephemeral, machine_key, node_key,
+            pre_auth_key, register_method, unapproved, note, locked_out,
+            // The entry has them as its object and its time.
+            id: _, created_at: _,
+            // Logged as the signer, and as objects of their own.
+            key_signature: _, attributes: _,
+            // They only qualify the fields above, or follow from the user.
+            renamed: _, expiry_disabled: _, claimed_tags: _, withdrawn_routes: _, auto_approved: _, origin: _,
+            suspended: _,
+            // The client reports them by itself.
+            disco_key: _, nl_key: _, hostinfo: _, endpoints: _, home_derp: _, capability_version: _, debug_flags: _,
+            health: _, offered: _, login_url: _, lock_head: _,
+        } = self;
         vec![
-            ("name", text(&self.given_name)),
-            ("hostname", text(&self.hostname)),
-            ("user", shown(self.user)),
-            ("tags", list(&self.tags)),
-            (
-                "addresses",
-                list(self.ipv4.map(|ip| ip.to_string()).into_iter().chain(self.ipv6.map(|ip| ip.to_string()))),
-            ),
-            ("expires", shown(self.expiry)),
-            ("approved_routes", list(&self.approved_routes)),
-            ("ephemeral", flag(self.ephemeral)),
+            ("name", text(given_name)),
+            ("hostname", text(hostname)),
+            ("user", shown(*user)),
+            ("tags", list(tags)),
+            ("addresses", list(ipv4.map(|ip| ip.to_string()).into_iter().chain(ipv6.map(|ip| ip.to_string())))),
+            ("expires", shown(*expiry)),
+            ("approved_routes", list(approved_routes)),
+            ("ephemeral", flag(*ephemeral)),
             // Public keys. An auditor first asks for the machine and the key with which a node was registered.
-            ("machine_key", text(&self.machine_key.to_string())),
-            ("node_key", text(&self.node_key.to_string())),
-            ("pre_auth_key", shown(self.pre_auth_key)),
-            ("registered_by", text(method(self.register_method))),
-            ("waits_for_approval", flag(self.unapproved)),
-            ("note", text(&self.note)),
+            ("machine_key", text(&machine_key.to_string())),
+            ("node_key", text(&node_key.to_string())),
+            ("pre_auth_key", shown(*pre_auth_key)),
+            ("registered_by", text(method(*register_method))),
+            ("waits_for_approval", flag(*unapproved)),
+            ("note", text(note)),
             ("signed_by", shown(self.signature().map(|signature| signature.signer.for_people()))),
-            ("locked_out", flag(self.locked_out)),
+            ("locked_out", flag(*locked_out)),
         ]
     }
 }
@@ -147,34 +172,58 @@ fn method(method: RegisterMethod) -> &'static str {
 
 impl AuditFields for PreAuthKey {
     fn facts(&self) -> FieldList {
+        #[rustfmt::skip]
+        let PreAuthKey {
+            prefix, user, reusable, ephemeral, used, tags, description, expiration, creator,
+            // The entry has them as its object and its time.
+            id: _, created_at: _,
+            // Secrets.
+            secret_sha256: _, bcrypt: _,
+            // They follow from who created the key, and how.
+            not_preauthorized: _, self_service: _, origin: _,
+            // They only say when the row is removed.
+            removable: _, spent_at: _,
+        } = self;
         vec![
-            ("prefix", text(&self.prefix)),
-            ("user", shown(self.user)),
-            ("reusable", flag(self.reusable)),
-            ("ephemeral", flag(self.ephemeral)),
-            ("used", flag(self.used)),
-            ("tags", list(&self.tags)),
-            ("description", text(&self.description)),
-            ("expires", shown(self.expiration)),
-            ("created_by_user", shown(self.creator.as_ref().and_then(|creator| creator.user))),
+            ("prefix", text(prefix)),
+            ("user", shown(*user)),
+            ("reusable", flag(*reusable)),
+            ("ephemeral", flag(*ephemeral)),
+            ("used", flag(*used)),
+            ("tags", list(tags)),
+            ("description", text(description)),
+            ("expires", shown(*expiration)),
+            ("created_by_user", shown(creator.as_ref().and_then(|creator| creator.user))),
         ]
     }
 }
 
 impl AuditFields for ApiKey {
     fn facts(&self) -> FieldList {
-        let federation = self.federation.as_ref();
+        #[rustfmt::skip]
+        let ApiKey {
+            prefix, role, user, creator, scopes, tags, description, expiration, invitation, federation,
+            // The entry has them as its object and its time.
+            id: _, created_at: _,
+            // Secrets.
+            secret_sha256: _, bcrypt: _,
+            // It follows from who created the key.
+            origin: _,
+            // It changes with use.
+            last_seen: _,
+        } = self;
+        let federation = federation.as_ref();
         let claims = federation.into_iter().flat_map(|it| &it.claims).map(|(name, rule)| format!("{name}={rule}"));
         vec![
-            ("prefix", text(&self.prefix)),
-            ("role", text(&self.role.name().replace('_', "-"))),
-            ("user", shown(self.user)),
-            ("created_by_user", shown(self.creator.as_ref().and_then(|creator| creator.user))),
-            ("scopes", list(&self.scopes)),
-            ("tags", list(&self.tags)),
-            ("description", text(&self.description)),
-            ("expires", shown(self.expiration)),
-            ("invitation", shown(self.invitation.map(Invitation::name))),
+            ("prefix", text(prefix)),
+            ("role", text(&role.name().replace('_', "-"))),
+            ("user", shown(*user)),
+            ("created_by_user", shown(creator.as_ref().and_then(|creator| creator.user))),
+            ("scopes", list(scopes)),
+            ("tags", list(tags)),
+            ("description", text(description)),
+            ("expires", shown(*expiration)),
+            ("invitation", shown(invitation.map(Invitation::name))),
             ("issuer", shown(federation.map(|it| &it.issuer))),
             ("subject", shown(federation.map(|it| &it.subject))),
             ("audience", shown(federation.map(|it| &it.audience))),

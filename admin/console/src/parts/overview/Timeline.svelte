@@ -25,7 +25,7 @@
     history.readSoon();
   });
 
-  const periods = $derived(overview.online ?? []);
+  const periods = $derived(overview.online);
   const to = $derived(Math.ceil(clock.now / 60_000) * 60_000);
   const from = $derived(Math.max(to - WEEK, Math.min(to - LEAST_SPAN, periods[0] ? Date.parse(periods[0].began) : to)));
   const x = (at: number) => (100 * (Math.max(at, from) - from)) / (to - from);
@@ -58,7 +58,7 @@
     {/each}
   </svg>
   <div class="axis soft"><span>{absolute(t, from)}</span><span>{t.machines.now}</span></div>
-  <figcaption class="soft">{overview.online ? g.overview.legend : t.incidents.notRecorded}</figcaption>
+  <figcaption class="soft">{g.overview.legend}</figcaption>
 </figure>
 
 <style>

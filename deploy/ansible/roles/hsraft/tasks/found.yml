@@ -1,6 +1,6 @@
 # An empty cluster would write to the same location, and its backups would count as the newest.
 - name: Look for backups of an earlier cluster
-  ansible.builtin.shell: "{{ hsraft_with_environment }} snapshot list --output json"
+  ansible.builtin.shell: "{{ hsraft_with_environment }} backup list --output json"
   register: hsraft_backups
   changed_when: false
   failed_when: false
@@ -16,10 +16,8 @@
          if hsraft_backups.rc == 0 else 'the backup location cannot be read: ' ~ hsraft_backups.stderr }};
       no cluster was created; to restore: -e hsraft_restore=true -e hsraft_recovery_key_file=FILE; to create an empty cluster:
       -e hsraft_new_cluster=true
-  # A package that cannot list the configured location yet complains about a missing <TARGET>.
   when:
     - hsraft_backups is not skipped
-    - "'<TARGET>' not in hsraft_backups.stderr"
     - hsraft_backups.rc != 0 or hsraft_backups.stdout | from_json | length > 0
 
 - name: Create the cluster on this host
@@ -41,5 +39,5 @@
     dest: /root/hsraft-recovery-key.txt
     mode: "0600"
   no_log: true
-  # A restored cluster keeps its key, and an older package creates none.
+  # A restored cluster keeps its key.
   when: hsraft_begun.stderr is search('hsrk1-[A-Za-z0-9-]+')

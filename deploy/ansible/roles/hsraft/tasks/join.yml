@@ -2,12 +2,12 @@
   ansible.builtin.shell: |
     set -e
     systemctl stop hsraft
-    hsraft data set-aside --force
+    hsraft member data set-aside --force
   changed_when: true
   when: inventory_hostname in hsraft_plan.anew
 
 - name: Create a join token
-  ansible.builtin.command: hsraft token create --name {{ hsraft_name }} --ttl 1h --output json
+  ansible.builtin.command: hsraft member token create --name {{ hsraft_name }} --ttl 1h --output json
   register: hsraft_token
   delegate_to: "{{ hsraft_plan.door }}"
   changed_when: false

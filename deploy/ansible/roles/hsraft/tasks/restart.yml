@@ -10,7 +10,7 @@
   check_mode: false
 
 - name: Check the configuration and the cluster with the installed version
-  ansible.builtin.shell: hsraft configtest && hsraft upgrade check
+  ansible.builtin.shell: hsraft configtest && hsraft cluster upgrade check
   changed_when: false
   when: hsraft_outdated.stdout != ''
 
@@ -19,7 +19,7 @@
     set -e
     umask 077
     mkdir -p /var/backups/hsraft
-    hsraft snapshot save "/var/backups/hsraft/before-upgrade-$(date +%Y%m%dT%H%M%S).hsfull"
+    hsraft backup save "/var/backups/hsraft/before-upgrade-$(date +%Y%m%dT%H%M%S).hsfull"
   changed_when: true
   when:
     - inventory_hostname == hsraft_plan.door
@@ -27,6 +27,6 @@
 
 # Members agree among themselves whose turn it is, the leader last, and each waits until the one before has caught up.
 - name: Restart the member in its turn
-  ansible.builtin.command: hsraft restart --wait-for {{ hsraft_restart_wait }}
+  ansible.builtin.command: hsraft member restart --wait-for {{ hsraft_restart_wait }}
   changed_when: true
   when: hsraft_outdated.stdout != ''

@@ -20,7 +20,7 @@
 
     - name: Restore into the data directory
       ansible.builtin.shell: >-
-        {{ hsraft_with_environment }} snapshot restore
+        {{ hsraft_with_environment }} backup restore
         {{ hsraft_restore_from | quote if hsraft_restore_from else '' }}
         {{ '--at ' ~ hsraft_restore_at | quote if hsraft_restore_at else '' }}
         --data-dir /var/lib/hsraft --name {{ hsraft_name }} --recovery-key-file /run/hsraft-recovery-key

@@ -2,7 +2,7 @@
   ansible.builtin.import_tasks: ../../hsraft/tasks/install.yml
 
 - name: List the relay hosts
-  ansible.builtin.command: hsraft relays list --output json
+  ansible.builtin.command: hsraft cluster relays list --output json
   register: hsraft_relay_list
   delegate_to: "{{ hsraft_relay_member }}"
   changed_when: false
@@ -14,7 +14,7 @@
     - not ansible_check_mode
   block:
     - name: Create a token
-      ansible.builtin.command: hsraft relays create {{ hsraft_relay_name | quote }} --output json
+      ansible.builtin.command: hsraft cluster relays create {{ hsraft_relay_name | quote }} --output json
       register: hsraft_relay_token
       delegate_to: "{{ hsraft_relay_member }}"
       changed_when: true
@@ -25,7 +25,7 @@
       ansible.builtin.shell: |
         read -r HSRAFT_RELAY_TOKEN
         export HSRAFT_RELAY_TOKEN
-        exec hsraft relays join {{ ([(hsraft_relay_token.stdout | from_json).server_url] + hsraft_relay_arguments) | map('quote') | join(' ') }}
+        exec hsraft cluster relays join {{ ([(hsraft_relay_token.stdout | from_json).server_url] + hsraft_relay_arguments) | map('quote') | join(' ') }}
       args:
         stdin: "{{ (hsraft_relay_token.stdout | from_json).token }}"
       changed_when: true
@@ -39,7 +39,7 @@
   ansible.builtin.shell: |
     set -e
     if [ ! -e /var/lib/hsraft-relay/relay.json ]; then
-      echo "another host has joined under this name; if it is gone, remove it with: hsraft relays delete" >&2
+      echo "another host has joined under this name; if it is gone, remove it with: hsraft cluster relays delete" >&2
       exit 1
     fi
     if [ ! "/proc/$(systemctl show --property=MainPID --value hsraft-relay)/exe" -ef /usr/bin/hsraft ]; then

@@ -11,6 +11,7 @@ use std::{
 
 use state_machine::NodeId;
 use tokio::time::Instant;
+use world::Backoff;
 
 /// Peers in all the maps of the first round: about 50 MB, and all of a member's clients in a tailnet of 1,000 nodes.
 const FIRST_ROUND_PEERS: usize = 400_000;
@@ -30,7 +31,7 @@ pub struct Schedule {
     /// How many of the clients that were not sent away lately go next.
     size: usize,
     next_at: Instant,
-    pause: Duration,
+    pauses: Backoff,
     trial: Option<Trial>,
     came_back: bool,
     all_moved_at: Option<Instant>,
@@ -50,7 +51,7 @@ impl Schedule {
             sent_at: BTreeMap::new(),
             size,
             next_at: now,
-            pause: PAUSE.0,
+            pauses: Backoff::new(PAUSE.0, PAUSE.1),
             trial: None,
             came_back: false,
             all_moved_at: None,
@@ -73,7 +74,7 @@ impl Schedule {
         let Some(Trial { sent, .. }) = self.trial.take_if(|_| now >= self.next_at) else { return };
         self.came_back = back * 2 >= sent.len();
         if !self.came_back {
-            (self.size, self.pause) = (usize::MAX, PAUSE.0);
+            (self.size, self.pauses) = (usize::MAX, Backoff::new(PAUSE.0, PAUSE.1));
             if self.all_moved_at.is_none_or(|at| now >= at + ALL_MOVE_EVERY) {
                 self.all_moved_at = Some(now);
                 self.sent_at.clear();
@@ -81,8 +82,7 @@ impl Schedule {
         } else {
             // Some clients may reach a member that the others cannot.
             self.size = 2 * (sent.len() - back);
-            self.next_at = now + self.pause;
-            self.pause = (self.pause * 2).min(PAUSE.1);
+            self.next_at = now + self.pauses.next_pause();
         }
     }
 

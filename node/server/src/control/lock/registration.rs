@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use state_machine::{Feature, NodeReport, Refusal, State};
+use state_machine::{NodeReport, Refusal, State};
 use tailcfg::{Blob, MachineKey, NodeKey, RegisterRequest};
 
 use crate::control::Control;
@@ -32,9 +32,7 @@ pub fn signature(state: &State, machine: MachineKey, request: &RegisterRequest) 
 /// An imported node tells its rotation key only here. The answer does not wait, because it needs no quorum.
 pub fn learn_rotation_key(control: &Arc<Control>, state: &State, machine: MachineKey, request: &RegisterRequest) {
     let node = state.node_by_key(&request.node_key).filter(|node| node.machine_key == machine);
-    if let Some(node) = node.filter(|node| node.nl_key != request.nl_key && !request.nl_key.is_zero())
-        && state.has(Feature::TailnetLock)
-    {
+    if let Some(node) = node.filter(|node| node.nl_key != request.nl_key && !request.nl_key.is_zero()) {
         let report = NodeReport {
             node: node.id,
             node_key: node.node_key,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use state_machine::{LockInfo, NodeId, State};
 use tokio::time::{Instant, sleep_until};
+use world::Backoff;
 
 /// It doubles, because a client never follows after `tailscale lock local-disable`.
 const FIRST_DELAY: Duration = Duration::from_secs(5);
@@ -15,7 +16,7 @@ pub struct LockReminder(Option<Pending>);
 
 struct Pending {
     info: LockInfo,
-    delay: Duration,
+    delays: Backoff,
     at: Instant,
 }
 
@@ -26,7 +27,11 @@ impl LockReminder {
         let info = node
             .and_then(|node| state.lock_info(node).filter(|info| node.lock_head.map(LockInfo::Head) != Some(*info)));
         if info != self.0.as_ref().map(|pending| pending.info) {
-            self.0 = info.map(|info| Pending { info, delay: FIRST_DELAY, at: Instant::now() + FIRST_DELAY });
+            self.0 = {
+                let mut delays = Backoff::new(FIRST_DELAY, DELAY_MAX);
+                let at = Instant::now() + delays.next_pause();
+                info.map(|info| Pending { info, delays, at })
+            };
         }
     }
 
@@ -34,8 +39,7 @@ impl LockReminder {
     pub async fn due(&mut self) -> LockInfo {
         let Some(pending) = &mut self.0 else { return std::future::pending().await };
         sleep_until(pending.at).await;
-        pending.delay = DELAY_MAX.min(pending.delay * 2);
-        pending.at = Instant::now() + pending.delay;
+        pending.at = Instant::now() + pending.delays.next_pause();
         pending.info
     }
 }

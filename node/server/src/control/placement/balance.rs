@@ -41,8 +41,8 @@ pub fn loads(state: &State) -> Loads {
 pub struct Rebalancer {
     members: Vec<MemberId>,
     trial: Option<Trial>,
-    /// The last pause, and its end.
-    pause: Option<(Duration, Instant)>,
+    /// The next pauses, and the end of the last one.
+    pause: Option<(world::Backoff, Instant)>,
 }
 
 struct Trial {
@@ -71,8 +71,9 @@ impl Rebalancer {
         }
         if let Some(trial) = self.trial.take_if(|trial| trial.moved >= TRIAL_CLIENTS) {
             let arrived: usize = trial.loads.iter().map(|(member, was)| loads[member].saturating_sub(*was)).sum();
-            let pause = self.pause.map_or(PAUSE_MIN, |(last, _)| (last * 2).min(PAUSE_MAX));
-            self.pause = (arrived * 4 < trial.moved).then_some((pause, now + pause));
+            let mut pauses = self.pause.take().map_or_else(|| world::Backoff::new(PAUSE_MIN, PAUSE_MAX), |(it, _)| it);
+            let pause = pauses.next_pause();
+            self.pause = (arrived * 4 < trial.moved).then_some((pauses, now + pause));
             if self.pause.is_some() {
                 tracing::info!(
                     "moved clients do not reach the members that have fewer; trying again in {} minutes. Check DNS or \
@@ -81,7 +82,7 @@ impl Rebalancer {
                 );
             }
         }
-        if self.pause.is_some_and(|(_, until)| now < until) {
+        if self.pause.as_ref().is_some_and(|(_, until)| now < *until) {
             return None;
         }
         let lacking: Loads = loads.iter().filter(|(_, load)| **load < average).map(|(id, load)| (*id, *load)).collect();

@@ -1,7 +1,7 @@
 //! Decides from a request and a state what to do about a registration. Every function depends only on its arguments.
 
 use api::key_format;
-use state_machine::{ClientRegistration, Command, LoginId, LoginResult, Node, NodeId, State, Timestamp};
+use state_machine::{Command, LoginId, LoginResult, Node, NodeId, State, Timestamp};
 use tailcfg::{MachineKey, RegisterRequest, Time};
 
 /// What to do about a registration.
@@ -14,7 +14,9 @@ pub enum RegistrationPlan {
     Expired,
     /// The node key belongs to another machine key.
     WrongMachine,
-    /// Propose this command.
+    /// Registers with this pre-auth key.
+    WithKey { prefix: String, secret_sha256: [u8; 32] },
+    /// Proposes this change of a registered node.
     Propose(Command),
     /// Waits for a login; the text is the URL the client was given.
     AwaitLogin(LoginId),
@@ -32,6 +34,7 @@ pub fn must_be_certain(plan: &RegistrationPlan, state: &State) -> bool {
         RegistrationPlan::AwaitLogin(login) => state.login(login).is_none(),
         RegistrationPlan::Known(_)
         | RegistrationPlan::WrongMachine
+        | RegistrationPlan::WithKey { .. }
         | RegistrationPlan::Propose(_)
         | RegistrationPlan::StartLogin
         | RegistrationPlan::InvalidKey => false,
@@ -82,11 +85,7 @@ pub fn plan(
                 Some(node) if came_by_key(state, node, &prefix) && !wants_tags(node) => {
                     RegistrationPlan::Known(node.id)
                 }
-                _ => RegistrationPlan::Propose(Command::RegisterWithKey {
-                    client: ClientRegistration::default(),
-                    prefix,
-                    secret_sha256,
-                }),
+                _ => RegistrationPlan::WithKey { prefix, secret_sha256 },
             },
             // Containers present the same auth key at every start.
             None => is_in.map_or(RegistrationPlan::InvalidKey, |node| RegistrationPlan::Known(node.id)),
@@ -153,7 +152,7 @@ pub fn timestamp(time: Time) -> Timestamp {
 
 #[cfg(test)]
 mod tests {
-    use state_machine::{ApplyContext, Member, PreAuthKey, Revision, Settings, UserId};
+    use state_machine::{ApplyContext, ClientRegistration, Member, PreAuthKey, Revision, Settings, UserId};
     use tailcfg::{NodeKey, from_client_json};
 
     use super::*;
@@ -169,7 +168,12 @@ mod tests {
         let commands = [
             Command::Found {
                 cluster_id: "c".to_owned(),
-                member: Member { id: state_machine::MemberId(1), name: "hs1".to_owned(), ..Member::default() },
+                member: Member {
+                    id: state_machine::MemberId(1),
+                    name: "hs1".to_owned(),
+                    feature_level: state_machine::FEATURE_LEVEL,
+                    ..Member::default()
+                },
                 settings: Settings { server_url: "https://hs.example.com".to_owned(), ..Settings::default() },
                 secrets: Vec::new(),
             },
@@ -226,10 +230,7 @@ mod tests {
             assert_eq!(planned(&state, MACHINE, &request(2, more)), RegistrationPlan::Known(NodeId(1)), "{more}");
         }
         let other = r#","Auth":{"AuthKey":"hskey-auth-zzzzzzzzzzzz-1111111111111111111111111111111111111111111111111111111111111111"}"#;
-        assert!(matches!(
-            planned(&state, MACHINE, &request(2, other)),
-            RegistrationPlan::Propose(Command::RegisterWithKey { .. })
-        ));
+        assert!(matches!(planned(&state, MACHINE, &request(2, other)), RegistrationPlan::WithKey { .. }));
     }
 
     /// `tailscale up --advertise-tags` starts a login where the user may give the tags.
@@ -245,7 +246,7 @@ mod tests {
         assert_eq!(planned(&state, MACHINE, &request(2, &asks(r#""tag:web""#))), RegistrationPlan::Expired);
         assert!(matches!(
             planned(&state, MACHINE, &request(2, &with_key(r#""tag:web""#))),
-            RegistrationPlan::Propose(Command::RegisterWithKey { .. })
+            RegistrationPlan::WithKey { .. }
         ));
         for tags in ["", r#""tag:db""#, r#""tag:web","tag:db""#, r#""tag:unknown""#] {
             assert_eq!(planned(&state, MACHINE, &request(2, &asks(tags))), known, "{tags}");

@@ -1,7 +1,7 @@
 //! What follows from a complete answer of the login provider, for machines, SSH checks and the console alike.
 
 use http::StatusCode;
-use state_machine::{Command, Feature, OidcIdentity, Role, State, codes};
+use state_machine::{Command, codes};
 
 use super::{SignInFailure, SignInHandler};
 use crate::{
@@ -23,9 +23,9 @@ pub(super) async fn admit(
     let state = cluster.confirm().await.map_err(|_| SignInFailure::no_quorum())?;
     let in_force = state.settings().oidc.clone().unwrap_or_else(|| of_file(&provider.options));
     let decision = rules::decide(&state, &in_force, claims);
-    let mut identity = as_of_level(&state, decision.identity);
+    let mut identity = decision.identity;
     let known = state.user_by_provider_id(&identity.provider_id);
-    let is_known = state.has(Feature::UserRoles) && known.is_some();
+    let is_known = known.is_some();
     let by = format!("oidc {}", rules::audit_name(claims));
     if let Some(denied) = decision.denied {
         tracing::info!(
@@ -57,12 +57,4 @@ pub(super) async fn admit(
         handler.propose(&by, Command::RefreshUser { identity: identity.clone() }).await?;
     }
     Ok(Decision { identity, ..decision })
-}
-
-/// Without the fields that an older program would not store.
-fn as_of_level(state: &State, identity: OidcIdentity) -> OidcIdentity {
-    match state.has(Feature::UserRoles) {
-        true => identity,
-        false => OidcIdentity { role: Role::Member, email_verified: false, ..identity },
-    }
 }

@@ -11,7 +11,7 @@ use api::key_format;
 use axum::{extract::State as Shared, response::Response};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use limits::throttle::Activity;
-use state_machine::{ApiKey, ApiKeyRole, Command, Feature, Role, State, Timestamp, codes};
+use state_machine::{ApiKey, ApiKeyRole, Command, State, Timestamp, codes};
 
 use super::{
     SignInFailure, SignInHandler, SignInSecrets, TEXT_LENGTH, admission,
@@ -95,8 +95,7 @@ impl ConsoleCallback<'_> {
                 break;
             }
         }
-        let keys = admin::TokenKeys { rotating: handler.control.cluster.token_key(), fixed: handler.control.token_key };
-        let cookie = session::cookie_for(&keys, &state, &key, handler.now());
+        let cookie = session::cookie_for(&handler.control.cluster.token_key(), &state, &key, handler.now());
         Ok(redirect("/console/", HeaderValue::from_str(&cookie).ok(), self.language))
     }
 
@@ -114,7 +113,6 @@ impl ConsoleCallback<'_> {
                 "您没有控制台角色：oidc.console 未列出您已验证的邮箱或所属的组",
             ));
         };
-        let has_roles = handler.control.cluster.latest().has(Feature::UserRoles);
         if find_user().is_none() && role.is_member() {
             return Err(refused(
                 "you are not a user of this network yet; log in on a device with tailscale up first",
@@ -122,18 +120,11 @@ impl ConsoleCallback<'_> {
             ));
         }
         // A session belongs to a user, so that it follows the role and ends with a suspension.
-        if find_user().is_none() && has_roles {
+        if find_user().is_none() {
             let by = format!("{}{}", ApiKey::SESSION, rules::audit_name(claims));
             handler.propose(&by, Command::RefreshUser { identity: identity.clone() }).await?;
         }
-        let role = match role {
-            _ if has_roles => ApiKeyRole::Personal,
-            Role::Owner | Role::Admin => ApiKeyRole::Admin,
-            Role::Member => ApiKeyRole::User,
-            // Until the upgrade is finalized, keys have no role between these.
-            Role::NetworkAdmin | Role::ItAdmin | Role::DelegatedAdmin | Role::Auditor => ApiKeyRole::ReadOnly,
-        };
-        let user = find_user().map(|user| user.id).filter(|_| role.has_user());
+        let (role, user) = (ApiKeyRole::Personal, find_user().map(|user| user.id));
         let fresh = key_format::generate(key_format::API, &|bytes: &mut [u8]| handler.control.entropy.fill(bytes));
         Ok(ApiKey {
             prefix: fresh.prefix,

@@ -37,7 +37,7 @@ impl Locations {
         Locations { me, tables: tables.into(), announcements: broadcast::Sender::new(QUEUED_MAX) }
     }
 
-    /// Each is a key and a member's id. That is shorter than any packet, so earlier releases drop it.
+    /// Each is a key and a member's id. That is shorter than any packet.
     pub fn announcements(&self) -> broadcast::Receiver<Bytes> {
         self.announcements.subscribe()
     }

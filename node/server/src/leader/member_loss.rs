@@ -164,7 +164,7 @@ fn holds_streams(state: &State, member: MemberId) -> bool {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use raft::ReplicationProgress;
     use state_machine::{
         ApplyContext, ClientRegistration, JoinToken, Member, MemberRole, NodeId, PresenceChange, Revision, SessionId,
@@ -179,7 +179,12 @@ pub(super) mod tests {
     /// Two members, and one node connected to the second.
     pub fn tailnet() -> State {
         let mut state = State::default();
-        let named = |id: u64, name: &str| Member { id: MemberId(id), name: name.to_owned(), ..Member::default() };
+        let named = |id: u64, name: &str| Member {
+            id: MemberId(id),
+            name: name.to_owned(),
+            feature_level: state_machine::FEATURE_LEVEL,
+            ..Member::default()
+        };
         let token = JoinToken {
             id: "ticket".to_owned(),
             secret_sha256: [0; 32],

@@ -1,30 +1,11 @@
-//! Rewrites the spellings of earlier releases, and what only Headscale's parser (Cobra) accepts: a flag before its
-//! subcommand, and `--flag=true`.
+//! Rewrites what only Headscale's parser (Cobra) accepts: a flag before its subcommand, and `--flag=true`.
 
 use std::ffi::OsString;
 
 use clap::{Arg, Command, CommandFactory};
 
-/// Each noun with the commands that were at the top level, which scripts may go on using.
-pub const MOVED: [(&str, &[&str]); 8] = [
-    ("nodes", &["diagnose", "lock"]),
-    ("auth", &["ssh"]),
-    ("oauth-clients", &["federated-identities", "federated-identity", "federated"]),
-    ("member", &["members", "check", "token", "drain", "undrain", "restart", "transfer-leader", "leave", "data"]),
-    (
-        "cluster",
-        &[
-            "history", "audit", "webhooks", "webhook", "upgrade", "cert", "certs", "relays", "relay", "urls", "verify",
-            "drill", "drills", "clock", "recover",
-        ],
-    ),
-    ("key", &["recovery-key"]),
-    ("migrate", &["import", "export"]),
-    ("generate", &["manual", "man"]),
-];
-
 /// The same command line, which begins with the program's name, as clap reads it.
-pub fn accept_old_syntax(words: Vec<OsString>) -> Vec<OsString> {
+pub fn accept_cobra_syntax(words: Vec<OsString>) -> Vec<OsString> {
     let (root, mut words) = (crate::Cli::command(), words.into_iter());
     let (mut command, mut kept, mut moved) = (&root, Vec::from_iter(words.next()), Vec::new());
     while let Some(word) = words.next() {
@@ -36,11 +17,6 @@ pub fn accept_old_syntax(words: Vec<OsString>) -> Vec<OsString> {
         let (name, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
         let own = find(command, name).or_else(|| find(&root, name));
         let Some(flag) = own.or_else(|| find_below(command, name)) else {
-            let noun = MOVED.iter().find(|(_, names)| std::ptr::eq(command, &root) && names.contains(&text));
-            if let Some((noun, _)) = noun {
-                command = root.find_subcommand(noun).unwrap_or(command);
-                kept.push(noun.into());
-            }
             command = command.find_subcommand(text).unwrap_or(command);
             kept.push(word);
             continue;
@@ -85,23 +61,11 @@ mod tests {
             ("pre create --reusable=true --ephemeral=0 --force=t", "pre create --reusable --force"),
             ("nodes -i=1 note -- --force=true", "nodes note -i=1 -- --force=true"),
             ("pre create -d --reusable=true", "pre create -d --reusable=true"),
-            ("--socket drain drain restart", "--socket drain member drain restart"),
-            ("--ttl 1h token create", "member token create --ttl 1h"),
-            ("help members", "help member members"),
+            ("--socket drain member drain restart", "--socket drain member drain restart"),
+            ("--ttl 1h member token create", "member token create --ttl 1h"),
             ("users create audit", "users create audit"),
         ] {
-            assert_eq!(accept_old_syntax(words(old)), words(new));
-        }
-    }
-
-    #[test]
-    fn each_moved_command_is_below_its_noun_and_hides_no_other() {
-        let root = crate::command();
-        for (noun, names) in MOVED {
-            for name in names {
-                assert!(root.find_subcommand(noun).and_then(|it| it.find_subcommand(name)).is_some(), "{noun} {name}");
-                assert!(root.find_subcommand(name).is_none(), "{name}");
-            }
+            assert_eq!(accept_cobra_syntax(words(old)), words(new));
         }
     }
 }

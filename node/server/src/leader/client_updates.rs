@@ -7,7 +7,7 @@ use state_machine::{Command, NodeId, Outcome, Timestamp};
 use tokio::time::sleep;
 use world::World;
 
-use super::live_questions;
+use crate::control::live_questions;
 
 const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// Clients that refuse make room at once, and must not fill the log.
