@@ -120,7 +120,7 @@ fn read(file: &Path, world: &World) -> Result<Option<String>, Problem> {
     let unreadable =
         |why: String| Problem::of(&codes::CONFIG_UNREADABLE, format!("cannot read {}: {why}", file.display()));
     let bytes = world.disk.read(file).map_err(|error| unreadable(error.to_string()))?;
-    bytes.map(|bytes| String::from_utf8(bytes).map_err(|error| unreadable(error.to_string()))).transpose()
+    bytes.map(|bytes| policy::saved_text::decode(&bytes).map_err(|error| unreadable(error.to_string()))).transpose()
 }
 
 /// Founds or joins as the options say, and leaves the folder to whoever runs the member.

@@ -3,53 +3,50 @@
 
 use std::fmt;
 
+use encoding_rs::{Encoding, UTF_8};
+
 use crate::TextPosition;
 
-/// The bytes are no text in UTF-8 or UTF-16.
+/// Why bytes are no text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NotText {
-    /// From 1; none: the file ends within a character.
-    pub line: Option<usize>,
+pub enum NotText {
+    /// The line is counted from 1.
+    InvalidUtf8 {
+        line: usize,
+    },
+    InvalidUtf16,
+    UnmarkedUtf16,
 }
 
 impl fmt::Display for NotText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.line {
-            Some(line) => write!(f, "line {line} is not valid UTF-8; save the file with UTF-8 encoding"),
-            None => f.write_str("the file is not valid UTF-16; save it with UTF-8 encoding"),
+        match self {
+            NotText::InvalidUtf8 { line } => {
+                write!(f, "line {line} is not valid UTF-8; save the file with UTF-8 encoding")
+            }
+            NotText::InvalidUtf16 => f.write_str("the file is not valid UTF-16; save it with UTF-8 encoding"),
+            NotText::UnmarkedUtf16 => {
+                f.write_str("the file looks like UTF-16 without a byte order mark; save it with UTF-8 encoding")
+            }
         }
     }
 }
 
 impl std::error::Error for NotText {}
 
-/// The text of a file, without its byte-order mark.
+/// The text of a file, without its byte-order mark. It is UTF-8 unless that mark says otherwise.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
-    match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // Without a mark: every second byte of ASCII is zero.
-        [a, 0, b, 0, ..] if *a > 0 && *b > 0 => utf16(bytes, u16::from_le_bytes),
-        [0, a, 0, b, ..] if *a > 0 && *b > 0 => utf16(bytes, u16::from_be_bytes),
-        _ => utf8(bytes),
+    // ASCII in UTF-16 is also valid UTF-8. Zeros further on are allowed, because logs and files of /proc have them.
+    if let [0, 1..=255, ..] | [1..=255, 0, ..] = bytes {
+        return Err(NotText::UnmarkedUtf16);
     }
-}
-
-fn utf8(bytes: &[u8]) -> Result<String, NotText> {
-    let text = std::str::from_utf8(bytes).map_err(|error| {
-        let before = &bytes[..error.valid_up_to()];
-        NotText { line: Some(before.iter().filter(|byte| **byte == b'\n').count() + 1) }
-    })?;
-    Ok(text.to_owned())
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (units, rest) = bytes.as_chunks::<2>();
-    let units: Vec<u16> = units.iter().map(|pair| unit(*pair)).collect();
-    match rest.is_empty() {
-        true => String::from_utf16(&units).map_err(|_| NotText { line: None }),
-        false => Err(NotText { line: None }),
+    match UTF_8.decode(bytes) {
+        (text, _, false) => Ok(text.into_owned()),
+        (_, encoding, true) if encoding == UTF_8 => {
+            let valid = &bytes[..Encoding::utf8_valid_up_to(bytes)];
+            Err(NotText::InvalidUtf8 { line: valid.split(|byte| *byte == b'\n').count() })
+        }
+        _ => Err(NotText::InvalidUtf16),
     }
 }
 
@@ -91,14 +88,15 @@ mod tests {
             [b"\xef\xbb\xbf", text.as_bytes()].concat(),
             [&b"\xff\xfe"[..], &little].concat(),
             [&b"\xfe\xff"[..], &big].concat(),
-            little,
-            big,
         ] {
             assert_eq!(decode(&bytes).as_deref(), Ok(text));
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
-        assert_eq!(decode(b"a: 1\nb: b\xf6se\n"), Err(NotText { line: Some(2) }));
-        assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText { line: None }));
+        assert_eq!(decode(b"\0\0A=1\0").as_deref(), Ok("\0\0A=1\0"));
+        assert_eq!([decode(&little), decode(&big)], [Err(NotText::UnmarkedUtf16), Err(NotText::UnmarkedUtf16)]);
+        assert_eq!(decode(b"a: 1\nb: b\xf6se\n"), Err(NotText::InvalidUtf8 { line: 2 }));
+        assert_eq!(decode(b"\xef\xbb\xbfa: \xef\xbf\xbd\n\n\xf6"), Err(NotText::InvalidUtf8 { line: 3 }));
+        assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::InvalidUtf16));
     }
 
     #[test]

@@ -92,7 +92,7 @@ line and key.
 
 | Subject | Rule |
 |---|---|
-| Format | YAML or JSON, in UTF-8 or UTF-16, up to 8 MiB. Anchors and `<<` merges are supported. Only the first document is read. |
+| Format | YAML or JSON, in UTF-8, or in UTF-16 with a byte order mark, up to 8 MiB. Anchors and `<<` merges are supported. Only the first document is read. |
 | Keys | Keys are case-insensitive. In the configuration file, `dns.magic_dns: false` is equivalent to the nested form. |
 | Booleans | `true`, `yes`, `on` and `1` are true; `false`, `no`, `off` and `0` are false. `yes` and `on` cause a warning, because Headscale treats them as false. |
 | Durations | A number with a unit, such as `90s`, `1h30m` or `180d`. |
