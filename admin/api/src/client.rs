@@ -18,6 +18,7 @@ use hyper::{
     http::{HeaderName, HeaderValue, response::Parts},
 };
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use permission::{self, Access};
 use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject};
 use serde::{Serialize, de::DeserializeOwned};
@@ -422,14 +423,9 @@ fn no_socket(socket: &Path, error: std::io::Error) -> Problem {
 
 /// Makes text safe as one segment of a path or one value of a query.
 pub fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => escaped.push(char::from(byte)),
-            _ => escaped.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    escaped
+    // All but the unreserved characters of RFC 3986, section 2.3.
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// The certificates that this machine trusts, or those of `SSL_CERT_FILE` and `SSL_CERT_DIR`. Read anew each time, so

@@ -5,7 +5,6 @@
 
 use std::{
     collections::BTreeMap,
-    fmt::Write,
     net::IpAddr,
     sync::{Arc, OnceLock},
 };
@@ -13,6 +12,7 @@ use std::{
 use ::policy::NextDns;
 use imbl::OrdMap;
 use ipnet::IpNet;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use state_machine::{DnsNames, NodeId, ServerName, Settings, State};
 use tailcfg::{DnsConfig, DnsRecord};
 
@@ -290,22 +290,29 @@ fn next_dns_url(configured: &str, profile: Option<&str>, device: &[(&str, String
     format!("{path}?{}", pairs.join("&"))
 }
 
-/// `application/x-www-form-urlencoded`.
+/// As Go's `url.QueryEscape`. `form_urlencoded` differs from it in `*` and `~`.
 fn escape_query(text: &str) -> String {
-    let mut escaped = String::new();
-    for byte in text.bytes() {
-        match byte {
-            b' ' => escaped.push('+'),
-            _ if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) => escaped.push(char::from(byte)),
-            _ => _ = write!(escaped, "%{byte:02X}"),
-        }
-    }
-    escaped
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b' ');
+    utf8_percent_encode(text, ESCAPED).to_string().replace(' ', "+")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_byte_of_a_parameter_is_escaped_as_go_does() {
+        // One character in 61 is enough to meet every byte that UTF-8 has.
+        for character in ('\0'..'\u{800}').chain(('\u{800}'..=char::MAX).step_by(61)) {
+            let text = character.to_string();
+            let expected = match character {
+                ' ' => "+".to_owned(),
+                _ if character.is_ascii_alphanumeric() || "-_.~".contains(character) => text.clone(),
+                _ => text.bytes().map(|byte| format!("%{byte:02X}")).collect(),
+            };
+            assert_eq!(escape_query(&text), expected);
+        }
+    }
 
     #[test]
     fn the_url_of_next_dns_names_the_profile_and_the_device() {

@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::{ids::LoginId, member::SealedSecret, role::Role, time::Timestamp, user_check::CheckInterval};
@@ -77,6 +78,22 @@ pub struct OidcIdentity {
     pub refresh_token: Option<SealedSecret>,
 }
 
+/// Users' rows hold ids that were escaped with this set, so it cannot change.
+const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~')
+    .remove(b'$')
+    .remove(b'%')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
+
 /// `issuer/subject` with a small scheme, without empty parts, and escaped as Go's `url.URL` prints it: so that people
 /// imported from Headscale are found again.
 pub fn provider_id(issuer: &str, subject: &str) -> String {
@@ -87,13 +104,7 @@ pub fn provider_id(issuer: &str, subject: &str) -> String {
     let mut id = format!("{}://{host}", scheme.to_ascii_lowercase());
     for part in parts {
         id.push('/');
-        for byte in part.bytes() {
-            match byte {
-                b'%' => id.push('%'),
-                byte if byte.is_ascii_alphanumeric() || b"-_.~$&+,:;=@".contains(&byte) => id.push(byte.into()),
-                byte => id += &format!("%{byte:02X}"),
-            }
-        }
+        id.extend(utf8_percent_encode(part, ESCAPED_IN_PATH));
     }
     id
 }
@@ -143,5 +154,23 @@ impl SignInRules {
             (Role::Auditor, &self.auditor),
             (Role::Member, &self.member),
         ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_byte_of_a_subject_is_escaped_as_in_stored_rows() {
+        // One character in 61 is enough to meet every byte that UTF-8 has.
+        for character in ('\0'..'\u{800}').chain(('\u{800}'..=char::MAX).step_by(61)) {
+            let text = character.to_string();
+            let expected = match character.is_ascii_alphanumeric() || "-_.~$%&+,:;=@/".contains(character) {
+                true => text.clone(),
+                false => text.bytes().map(|byte| format!("%{byte:02X}")).collect(),
+            };
+            assert_eq!(provider_id("https://id", &format!("a{text}z")), format!("https://id/a{expected}z"));
+        }
     }
 }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, io, net::IpAddr, sync::OnceLock};
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use ipnet::IpNet;
+use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use url::{Host, Url};
 use world::{BoxStream, World};
@@ -103,10 +104,7 @@ pub fn authorization(url: &Url) -> Option<String> {
 
 /// The user name and the password of a URL, without percent-encoding. One of them may be empty.
 pub fn credentials(url: &Url) -> Option<(String, String)> {
-    let plain = |text: &str| {
-        let pair = format!("x={}", text.replace('+', "%2B").replace('&', "%26"));
-        url::form_urlencoded::parse(pair.as_bytes()).next().map(|(_, value)| value.into_owned()).unwrap_or_default()
-    };
+    let plain = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let is_given = !url.username().is_empty() || url.password().is_some();
     is_given.then(|| (plain(url.username()), plain(url.password().unwrap_or_default())))
 }
