@@ -8,6 +8,7 @@ use std::{net::IpAddr, time::Duration};
 
 use axum::http::{HeaderMap, header};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use cookie::{Cookie, CookieBuilder, SameSite};
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use state_machine::{ApiKey, SignInRules, State, Timestamp};
@@ -44,7 +45,7 @@ pub fn caller_name(key: &ApiKey, from: Option<IpAddr>) -> String {
 
 /// The value of `Set-Cookie` that signs a browser in with this key.
 pub fn cookie_for(token_key: &[u8; 32], state: &State, key: &ApiKey, now: Timestamp) -> String {
-    cookie_line(state, &token(token_key, key, now.after(LIFE)))
+    session_cookie(state, &token(token_key, key, now.after(LIFE))).to_string()
 }
 
 /// Whether anybody can sign in through the login provider. `by_file` counts until the cluster has its own rules.
@@ -89,14 +90,12 @@ pub(crate) fn is_session(text: &str) -> bool {
     text.starts_with(TOKEN)
 }
 
-pub(crate) fn cookie_line(state: &State, value: &str) -> String {
+pub(crate) fn session_cookie<'a>(state: &State, value: &'a str) -> CookieBuilder<'a> {
     let is_secure = state.settings().server_url.starts_with("https://");
-    let secure = if is_secure { "; Secure" } else { "" };
-    format!("{COOKIE}={value}; Path={PATH}; HttpOnly; SameSite=Strict{secure}")
+    Cookie::build((COOKIE, value)).path(PATH).http_only(true).same_site(SameSite::Strict).secure(is_secure)
 }
 
 pub(crate) fn cookie(headers: &HeaderMap) -> Option<&str> {
     let lines = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    pairs.find(|(name, _)| *name == COOKIE).map(|(_, value)| value)
+    lines.flat_map(Cookie::split_parse).flatten().find(|cookie| cookie.name() == COOKIE)?.value_raw()
 }

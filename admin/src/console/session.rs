@@ -21,7 +21,7 @@ use state_machine::{ApiKey, ApiKeyRole, Command, MemberState, Role, Timestamp, a
 use crate::{
     auth::{
         self, AuthError,
-        session::{LIFE, PATH, cookie, cookie_line, has_people, is_session, token},
+        session::{LIFE, PATH, cookie, has_people, is_session, session_cookie, token},
     },
     context::{Api, QUORUM_TIMEOUT},
     named::Named,
@@ -199,7 +199,7 @@ async fn close(
             tracing::warn!(by = caller.by, "cannot end a session; it remains valid until its API key expires");
         }
     }
-    let gone = format!("{}; Max-Age=0", cookie_line(&api.backend.latest(), ""));
+    let gone = session_cookie(&api.backend.latest(), "").max_age(cookie::time::Duration::ZERO).to_string();
     ([(header::SET_COOKIE, gone)], Reply(Empty {}))
 }
 
@@ -258,7 +258,7 @@ fn answer(api: &Api, proved: Result<ApiKey, AuthError>) -> SessionReply {
         token,
     };
     let headers = [
-        (header::SET_COOKIE, HeaderValue::from_str(&cookie_line(&state, &session.token)).expect("letters and digits")),
+        (header::SET_COOKIE, session_cookie(&state, &session.token).to_string().parse().expect("letters and digits")),
         (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
     ];
     Ok((headers, Reply(session)))

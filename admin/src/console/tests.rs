@@ -186,7 +186,7 @@ async fn a_session_is_what_its_key_is() {
     assert!(admin.key.starts_with(session["name"].as_str().unwrap()));
     assert_eq!(session["members"], json!([{ "name": "hs1", "url": "https://hs1.example.com" }]));
     let cookie = opened.head("set-cookie");
-    assert!(cookie.ends_with("; Path=/api/v1/cluster/session; HttpOnly; SameSite=Strict; Secure"), "{cookie}");
+    assert!(cookie.ends_with("; HttpOnly; SameSite=Strict; Secure; Path=/api/v1/cluster/session"), "{cookie}");
 
     let signed_in = local.with(session["token"].as_str().unwrap());
     signed_in.get("/api/v1/apikey").await;
@@ -203,7 +203,10 @@ async fn a_session_is_what_its_key_is() {
     assert_eq!(nobody.ask("GET", "/api/v1/apikey", &pair, "").await.status, 401);
     let out = nobody.ask("GET", SESSION, &[], "").await;
     assert!(out.status == 401 && !out.json()["next"].as_str().unwrap().starts_with('/'), "{}", out.json());
-    assert!(nobody.ask("DELETE", SESSION, &[], "").await.head("set-cookie").contains("hsraft_console=; "));
+    assert_eq!(
+        nobody.ask("DELETE", SESSION, &[], "").await.head("set-cookie"),
+        "hsraft_console=; HttpOnly; SameSite=Strict; Secure; Path=/api/v1/cluster/session; Max-Age=0"
+    );
 
     let own = ann.ask("POST", SESSION, &[], "").await.json();
     assert_eq!((&own["role"], &own["user"]), (&json!("user"), &json!({ "id": "1", "name": "ann" })));

@@ -25,7 +25,7 @@ use axum::{
     routing::{get, post},
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use cookies::{cookie, cookie_name, set_cookie};
+use cookies::{SameSite, cookie, cookie_name, set_cookie};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use limits::{Source, throttle::Activity};
 use ring::hmac;
@@ -356,7 +356,7 @@ impl<'a> SignInSecrets<'a> {
     }
 
     fn cookie(&self) -> Option<HeaderValue> {
-        set_cookie(&cookie_name(self.state), &self.browser, "/oidc/callback", "Lax", self.secure)
+        set_cookie(&cookie_name(self.state), &self.browser, "/oidc/callback", SameSite::Lax, self.secure)
     }
 
     /// Only the browser that started the sign-in may continue.

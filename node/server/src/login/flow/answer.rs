@@ -8,7 +8,7 @@ use state_machine::{codes, findings};
 
 use super::{
     SignInFailure, SignInHandler, SignInSecrets,
-    cookies::{cookie, cookie_name, set_cookie},
+    cookies::{SameSite, cookie, cookie_name, set_cookie},
     param, redirect,
 };
 use crate::login::{
@@ -75,6 +75,6 @@ pub(super) async fn read(
         return Err(refusal);
     }
     let address = provider.address(&texts.question(), true).await.map_err(|_| refusal)?;
-    let marker = set_cookie(&marker, "1", "/oidc/callback", "Lax", texts.secure);
+    let marker = set_cookie(&marker, "1", "/oidc/callback", SameSite::Lax, texts.secure);
     Ok(Answer::Again(redirect(address.as_str(), marker, language)))
 }

@@ -16,7 +16,7 @@ use state_machine::{
 
 use super::{
     SignInHandler, address,
-    cookies::{cookie, set_cookie},
+    cookies::{SameSite, cookie, set_cookie},
     is_id, is_text, over, plain, success_page,
 };
 use crate::login::pages::{self, Language};
@@ -85,7 +85,7 @@ pub(super) fn page(
     );
     let mut answer = pages::page(StatusCode::OK, language, heading, &inner);
     let headers = answer.headers_mut();
-    if let Some(cookie) = set_cookie(CONFIRM_COOKIE, word, "/register/confirm/", "Strict", secure) {
+    if let Some(cookie) = set_cookie(CONFIRM_COOKIE, word, "/register/confirm/", SameSite::Strict, secure) {
         headers.append(header::SET_COOKIE, cookie);
     }
     answer
@@ -166,7 +166,7 @@ pub(super) async fn answer(
             }
         },
     };
-    if let Some(gone) = set_cookie(CONFIRM_COOKIE, "", "/register/confirm/", "Strict", false) {
+    if let Some(gone) = set_cookie(CONFIRM_COOKIE, "", "/register/confirm/", SameSite::Strict, false) {
         answer.headers_mut().append(header::SET_COOKIE, gone);
     }
     answer

@@ -1,5 +1,7 @@
 //! The cookies of a sign-in.
 
+pub use cookie::SameSite;
+use cookie::{Cookie, time::Duration};
 use http::{HeaderMap, HeaderValue, header};
 
 /// Cookies live as long as a sign-in may.
@@ -12,21 +14,28 @@ pub fn cookie_name(state: &str) -> String {
 
 pub fn cookie(headers: &HeaderMap, name: &str) -> Option<String> {
     let all = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut pairs = all.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-    pairs.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
+    let found = all.flat_map(Cookie::split_parse).flatten().find(|cookie| cookie.name() == name)?;
+    Some(found.value().to_owned())
 }
 
 /// Empty: the browser shall forget it.
-pub fn set_cookie(name: &str, value: &str, path: &str, same_site: &str, secure: bool) -> Option<HeaderValue> {
+pub fn set_cookie(name: &str, value: &str, path: &str, same_site: SameSite, secure: bool) -> Option<HeaderValue> {
     let age = if value.is_empty() { 0 } else { COOKIE_SECS };
-    let secure = if secure { "; Secure" } else { "" };
-    let text = format!("{name}={value}; Path={path}; Max-Age={age}; HttpOnly; SameSite={same_site}{secure}");
-    HeaderValue::from_str(&text).ok()
+    let cookie = Cookie::build((name, value)).path(path).max_age(Duration::seconds(age.into()));
+    cookie.http_only(true).same_site(same_site).secure(secure).to_string().parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cookie_has_its_attributes_and_an_empty_one_expires() {
+        let set = set_cookie("a", "1", "/p", SameSite::Lax, true).unwrap();
+        assert_eq!(set, "a=1; HttpOnly; SameSite=Lax; Secure; Path=/p; Max-Age=900");
+        let gone = set_cookie("a", "", "/p", SameSite::Strict, false).unwrap();
+        assert_eq!(gone, "a=; HttpOnly; SameSite=Strict; Path=/p; Max-Age=0");
+    }
 
     #[test]
     fn cookies_are_found_among_others() {
