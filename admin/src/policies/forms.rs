@@ -3,7 +3,6 @@
 mod sections;
 #[cfg(test)]
 mod tests;
-mod text;
 
 use api::policy::{
     forms::{EditedPolicy, PolicyEdit},
@@ -11,10 +10,10 @@ use api::policy::{
 };
 use axum::Json as Reply;
 use limits::offload::SHORT;
+use policy::hujson::edit::Text;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use self::text::Text;
 use super::v2;
 use crate::{
     context::Api,

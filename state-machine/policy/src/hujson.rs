@@ -3,6 +3,7 @@
 //! [`standardize`] replaces everything that is not plain JSON by spaces, so that positions stay the same, and checks
 //! the whole text. Duplicate names in an object are refused, because the second value would silently replace the first.
 
+pub mod edit;
 mod format;
 
 use std::{collections::BTreeSet, fmt};

@@ -4,7 +4,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`hujson`] | the text format: JSON with comments and trailing commas; its standard layout |
+//! | [`hujson`] | the text format: JSON with comments and trailing commas; its standard layout; edits that keep the layout |
 //! | [`saved_text`] | files as editors save them |
 //! | [`edition`] | [`PolicyEdition`]: which texts are valid |
 //! | [`language`] | text → document: all sections, aliases and errors |

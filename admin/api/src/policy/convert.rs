@@ -4,16 +4,18 @@
 mod rewrite;
 mod ssh;
 mod tailscale;
-mod text;
 
 use std::{collections::BTreeSet, net::IpAddr};
 
 use ipnet::IpNet;
-use policy::FLOW_LOGS;
+pub use policy::hujson::edit::is_key;
+use policy::{
+    FLOW_LOGS,
+    hujson::edit::{Span, Step, Text},
+};
 use serde_json::Value;
 
-use self::text::{LocatedText, Span, Step, place, quoted};
-pub use self::{rewrite::Part, ssh::InexpressibleSsh, text::is_key};
+pub use self::{rewrite::Part, ssh::InexpressibleSsh};
 
 /// The converted policy.
 #[derive(Debug, PartialEq)]
@@ -96,7 +98,7 @@ impl Converted {
 
     /// The part of [`Converted::modernize`] that spells users and autogroups.
     pub fn modernize_aliases(&mut self) -> Result<bool, String> {
-        let hosts = field(&LocatedText::parse(&self.text)?.document, "hosts").clone();
+        let hosts = field(&self.document()?, "hosts").clone();
         let mut has_bare_users = false;
         self.replace_aliases(|place, word| {
             let is_host = !matches!(place, AliasPlace::GroupMember | AliasPlace::Owner) && hosts.get(word).is_some();
@@ -121,15 +123,11 @@ impl Converted {
 
     /// Adds an empty `acls` to a policy without rules, which would otherwise allow everything.
     pub fn deny_without_rules(&mut self) -> Result<(), String> {
-        let text = LocatedText::parse(&self.text)?;
-        if ["acls", "grants"].iter().any(|name| !field(&text.document, name).is_null()) {
+        let document = self.document()?;
+        if ["acls", "grants"].iter().any(|name| !field(&document, name).is_null()) {
             return Ok(());
         }
-        let edit = match text.section("acls") {
-            Some(null) => Some((null.bytes.clone(), "[]".to_owned())),
-            None => text.prepend_section("\"acls\": []"),
-        };
-        self.text = text.edited(edit.into_iter().collect());
+        self.prepend("acls", "[]", "")?;
         self.notes.push(
             "\"acls\": [] was added: this policy had no rules and allowed nothing, but a policy without rules now \
              allows everything"
@@ -141,30 +139,22 @@ impl Converted {
     /// Turns into comments what `reason` has a reason for. It is asked about each section, and about each field of a
     /// rule in a section that stays.
     pub fn comment_out(&mut self, reason: impl Fn(&str, Option<&str>) -> Option<String>) -> Result<(), String> {
-        let text = LocatedText::parse(&self.text)?;
-        let (mut edits, mut section_start, mut field_start) = (Vec::new(), 0, 0);
-        for span in &text.spans {
-            let (start, reason) = match (span.is_key, span.path.as_slice()) {
-                (true, path) => {
-                    match path.len() {
-                        0 => section_start = span.bytes.start,
-                        2 => field_start = span.bytes.start,
-                        _ => {}
-                    }
-                    continue;
-                }
-                (_, [Step::Key(section)]) => (section_start, reason(section, None)),
-                (_, [Step::Key(section), Step::Index(_), Step::Key(key)]) if reason(section, None).is_none() => {
-                    (field_start, reason(section, Some(key)))
+        let text = self.editor()?;
+        let mut edits = Vec::new();
+        for span in text.spans()?.iter().filter(|span| !span.is_key) {
+            let reason = match span.path.as_slice() {
+                [Step::Key(section)] => reason(section, None),
+                [Step::Key(section), Step::Index(_), Step::Key(key)] if reason(section, None).is_none() => {
+                    reason(section, Some(key))
                 }
                 _ => continue,
             };
             let Some(reason) = reason else { continue };
-            let bytes = start..text.end_with_comma(span);
-            edits.push((bytes.clone(), format!("// {}\n", text.text[bytes].replace('\n', "\n// "))));
+            let bytes = text.item_bytes(span);
+            edits.push((bytes.clone(), format!("// {}\n", self.text[bytes].replace('\n', "\n// "))));
             self.notes.push(format!("{} was commented out: {reason}", place(&span.path)));
         }
-        self.text = text.edited(edits);
+        self.text = text.spliced(edits);
         Ok(())
     }
 
@@ -172,29 +162,29 @@ impl Converted {
         &mut self,
         mut replace: impl FnMut(&Value, &Span, &str) -> Option<Vec<String>>,
     ) -> Result<(), String> {
-        let text = LocatedText::parse(&self.text)?;
+        let (text, document) = (self.editor()?, self.document()?);
         let mut edits = Vec::new();
-        for span in &text.spans {
-            let Some(word) = text.string(span) else { continue };
-            if let Some(new) = replace(&text.document, span, &word).filter(|new| *new != [word.as_str()]) {
+        for span in &text.spans()? {
+            let Some(word) = text.read::<String>(span) else { continue };
+            if let Some(new) = replace(&document, span, &word).filter(|new| *new != [word.as_str()]) {
                 self.notes.push(format!("{}: {word:?} became {}", place(&span.path), quoted(&new)));
                 edits.push((span.bytes.clone(), quoted(&new)));
             }
         }
-        self.text = text.edited(edits);
+        self.text = text.spliced(edits);
         Ok(())
     }
 
     /// `0.0.0.0/0` and `::/0` together are `*`. One alone must not become `*`, which would add the other family: an
     /// ACL can keep it, and a grant gets its two halves.
     fn replace_default_routes(&mut self) -> Result<(), String> {
-        let text = LocatedText::parse(&self.text)?;
-        let hosts = field(&text.document, "hosts");
+        let (text, document) = (self.editor()?, self.document()?);
+        let hosts = field(&document, "hosts");
         let mut edits = Vec::new();
-        for span in text.spans.iter().filter(|span| !span.is_key) {
+        for span in text.spans()?.iter().filter(|span| !span.is_key) {
             let [section, Step::Index(_), key] = span.path.as_slice() else { continue };
             let is_destination = key.is("dst") && (section.is("acls") || section.is("grants"));
-            let Some(old) = is_destination.then(|| text.strings(span)).flatten() else { continue };
+            let Some(old) = is_destination.then(|| text.read::<Vec<String>>(span)).flatten() else { continue };
             let default_route = |word: &str| {
                 let (alias, ports) = if section.is("acls") { split_ports(word) } else { (word, "") };
                 let alias = alias.trim().trim_matches(['[', ']']);
@@ -221,17 +211,19 @@ impl Converted {
                 edits.push((span.bytes.clone(), format!("[{}]", quoted(&new))));
             }
         }
-        self.text = text.edited(edits);
+        self.text = text.spliced(edits);
         Ok(())
     }
 
     fn remove_flow_logs(&mut self) -> Result<(), String> {
-        let text = LocatedText::parse(&self.text)?;
+        let text = self.editor()?;
         let mut edits = Vec::new();
-        for span in text.spans.iter().filter(|span| !span.is_key) {
+        for span in text.spans()?.iter().filter(|span| !span.is_key) {
             let is_attributes =
                 matches!(span.path.as_slice(), [section, _, key] if section.is("nodeAttrs") && key.is("attr"));
-            let Some(mut attributes) = is_attributes.then(|| text.strings(span)).flatten() else { continue };
+            let Some(mut attributes) = is_attributes.then(|| text.read::<Vec<String>>(span)).flatten() else {
+                continue;
+            };
             if attributes.iter().any(|name| name.trim() == FLOW_LOGS) {
                 attributes.retain(|name| name.trim() != FLOW_LOGS);
                 self.notes
@@ -239,7 +231,7 @@ impl Converted {
                 edits.push((span.bytes.clone(), format!("[{}]", quoted(&attributes))));
             }
         }
-        self.text = text.edited(edits);
+        self.text = text.spliced(edits);
         Ok(())
     }
 
@@ -250,8 +242,8 @@ impl Converted {
             used.extend(alias.starts_with("tag:").then(|| alias.to_owned()));
             None
         })?;
-        let text = LocatedText::parse(&self.text)?;
-        let defined = field(&text.document, "tagOwners");
+        let document = self.document()?;
+        let defined = field(&document, "tagOwners");
         let missing: Vec<String> = used.into_iter().filter(|tag| defined.get(tag).is_none()).collect();
         if missing.is_empty() {
             return Ok(());
@@ -262,15 +254,51 @@ impl Converted {
     }
 
     fn add_entries(&mut self, name: &str, entries: &str) -> Result<(), String> {
-        let text = LocatedText::parse(&self.text)?;
-        let edit = match text.section(name) {
-            Some(null) if field(&text.document, name).is_null() => Some((null.bytes.clone(), format!("{{{entries}}}"))),
-            Some(section) => text.prepend(section, format!("{entries}, ")),
-            None => text.prepend_section(&format!("\"{name}\": {{{entries}}}")),
+        self.prepend(name, &format!("{{{entries}}}"), &format!("{entries}, "))
+    }
+
+    /// Inserts `first` at the start of a section of the same type as `whole`. One that is absent or null becomes `whole`.
+    fn prepend(&mut self, name: &str, whole: &str, first: &str) -> Result<(), String> {
+        let text = self.editor()?;
+        let spans = text.spans()?;
+        let insert = |span: &Span, bracket: &str, new: String| {
+            let at = span.bytes.start + 1;
+            self.text[span.bytes.clone()].starts_with(bracket).then_some((at..at, new))
         };
-        self.text = text.edited(edit.into_iter().collect());
+        let edit = match spans.iter().rfind(|span| !span.is_key && matches!(&span.path[..], [key] if key.is(name))) {
+            Some(null) if &self.text[null.bytes.clone()] == "null" => Some((null.bytes.clone(), whole.to_owned())),
+            Some(section) => insert(section, &whole[..1], first.to_owned()),
+            None => spans.last().and_then(|root| insert(root, "{", format!("\n  \"{name}\": {whole},"))),
+        };
+        self.text = text.spliced(edit.into_iter().collect());
         Ok(())
     }
+
+    fn editor(&self) -> Result<Text, String> {
+        Text::parse(self.text.clone())
+    }
+
+    fn document(&self) -> Result<Value, String> {
+        policy::hujson::parse(&self.text).map_err(|error| error.to_string())
+    }
+}
+
+/// `"a", "b"`.
+fn quoted(words: &[String]) -> String {
+    words.iter().map(|word| Value::from(word.as_str()).to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// `acls[3].src`.
+fn place(path: &[Step]) -> String {
+    let mut text = String::new();
+    for step in path {
+        match step {
+            Step::Key(key) if text.is_empty() => text += key,
+            Step::Key(key) => text += &format!(".{key}"),
+            Step::Index(index) => text += &format!("[{index}]"),
+        }
+    }
+    text
 }
 
 fn is_address(word: &str) -> bool {

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use api::policy::forms::{EditAction, EditedPolicy, GrantFields, ListedGrant, NamedList, PolicyEdit, PolicySection};
+use policy::hujson::edit::{Item, Text, is_key};
 use serde_json::Value;
-
-use super::text::{Item, Text};
 
 /// In one list of one edit.
 const ITEMS_MAX: usize = 10_000;
@@ -139,9 +138,8 @@ fn member_key(name: &str) -> String {
     if name.contains(':') { name.trim().to_owned() } else { policy::name_key(&as_member(name.trim())) }
 }
 
-/// As the policy's parser does, this ignores case, `_` and `-`.
 fn field(text: &Text, object: &Item, name: &str) -> Result<Option<Item>, String> {
-    Ok(text.entries(object)?.into_iter().find(|it| it.name.replace(['_', '-'], "").eq_ignore_ascii_case(name)))
+    Ok(text.entries(object)?.into_iter().find(|it| is_key(&it.name, name)))
 }
 
 fn field_or_new(text: &mut Text, object: &Item, name: &str) -> Result<Item, String> {

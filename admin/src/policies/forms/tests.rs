@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
-use policy::hujson;
+use policy::hujson::{self, edit::Text};
 use reachability::testing::generator::Generator;
 use serde_json::{Value, json};
 use test_support::seeds;
 
-use super::{sections, text::Text};
+use super::sections;
 use crate::access::sample::Sample;
 
 fn edited(text: &str, edit: &Value) -> Result<String, String> {

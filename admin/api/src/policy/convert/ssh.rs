@@ -1,10 +1,10 @@
 //! Rewrites SSH rules that name `*`, groups or other users as destinations. A login is possible on tagged nodes and on
 //! one's own, so a rule becomes at most two: one for each.
 
-use super::{
-    Converted, field, is_address,
-    text::{Edit, LocatedText, Span, Step, quoted},
-};
+use policy::hujson::edit::{Span, Splice, Step};
+use serde_json::Value;
+
+use super::{Converted, field, is_address, quoted};
 
 const MEMBER: &str = "autogroup:member";
 const TAGGED: &str = "autogroup:tagged";
@@ -23,21 +23,22 @@ pub enum InexpressibleSsh {
 type Ends = (Vec<String>, Vec<String>);
 
 pub(super) fn convert(converted: &mut Converted, inexpressible: InexpressibleSsh) -> Result<(), String> {
-    let text = LocatedText::parse(&converted.text)?;
-    let (mut edits, mut appended, mut end): (Vec<Edit>, String, usize) = Default::default();
+    let (text, document) = (converted.editor()?, converted.document()?);
+    let spans = text.spans()?;
+    let (mut edits, mut appended, mut end): (Vec<Splice>, String, usize) = Default::default();
     let in_rules = |span: &&Span| {
         !span.is_key && matches!(span.path.as_slice(), [section, Step::Index(_), ..] if section.is("ssh"))
     };
     let (mut src, mut dst) = (None, None);
-    for span in text.spans.iter().filter(in_rules) {
+    for span in spans.iter().filter(in_rules) {
         match span.path.as_slice() {
             [_, _, key] if key.is("src") => src = Some(span),
             [_, _, key] if key.is("dst") => dst = Some(span),
             [_, Step::Index(index)] => {
                 end = span.bytes.end;
                 let Some((src, dst)) = src.take().zip(dst.take()) else { continue };
-                let Some(old) = text.strings(src).zip(text.strings(dst)) else { continue };
-                let (rules, lost) = rewrite(&text, &old);
+                let Some(old) = text.read(src).zip(text.read(dst)) else { continue };
+                let (rules, lost) = rewrite(&document, &old);
                 let is_wildcard = lost.iter().all(|word| word == "*");
                 if rules == [old] || (inexpressible == InexpressibleSsh::Keep && !is_wildcard) {
                     continue;
@@ -48,7 +49,7 @@ pub(super) fn convert(converted: &mut Converted, inexpressible: InexpressibleSsh
                 };
                 edits.extend(lists(&rules[0]));
                 for rule in &rules[1..] {
-                    appended += &format!(",\n    {}", text.edited_part(span.bytes.clone(), lists(rule).into()));
+                    appended += &format!(",\n    {}", text.spliced_part(span.bytes.clone(), lists(rule).into()));
                 }
                 converted.notes.push(note(*index, &rules, &lost));
             }
@@ -57,7 +58,7 @@ pub(super) fn convert(converted: &mut Converted, inexpressible: InexpressibleSsh
     }
     // At the end, so that the rules keep their numbers.
     edits.push((end..end, appended));
-    converted.text = text.edited(edits);
+    converted.text = text.spliced(edits);
     Ok(())
 }
 
@@ -75,11 +76,11 @@ fn note(index: usize, rules: &[Ends], lost: &[String]) -> String {
 }
 
 /// One or two rules, and the words of which they allow only a part.
-fn rewrite(text: &LocatedText, (src, dst): &Ends) -> (Vec<Ends>, Vec<String>) {
-    let hosts = field(&text.document, "hosts");
+fn rewrite(document: &Value, (src, dst): &Ends) -> (Vec<Ends>, Vec<String>) {
+    let hosts = field(document, "hosts");
     let is_machine = |word: &str| is_address(word) || hosts.get(word).is_some();
     let is_tag = |word: &str| word.starts_with("tag:") || word == TAGGED;
-    let members = |word: &String| match field(&text.document, "groups")[word].as_array() {
+    let members = |word: &String| match field(document, "groups")[word].as_array() {
         Some(members) => members.iter().filter_map(|member| member.as_str().map(str::to_owned)).collect(),
         None => vec![word.clone()],
     };

@@ -1,6 +1,6 @@
 //! Replaces what only Tailscale's own control plane has. Nobody gains access by it.
 
-use super::{AliasPlace, Converted, field, is_key, text::LocatedText};
+use super::{AliasPlace, Converted, field, is_key};
 
 /// Nobody is in these here: there are no shared nodes and no billing.
 const EMPTY_AUTOGROUPS: [&str; 2] = ["autogroup:shared", "autogroup:billing-admin"];
@@ -9,7 +9,7 @@ pub fn convert(policy: &mut Converted) -> Result<(), String> {
     policy.comment_out(|section, _| {
         is_key(section, "attrConfig").then(|| "posture attributes need no declaration".into())
     })?;
-    let groups = field(&LocatedText::parse(&policy.text)?.document, "groups").clone();
+    let groups = field(&policy.document()?, "groups").clone();
     let empty =
         (1..).map(|number| format!("group:nobody{number}")).find(|name| groups.get(name).is_none()).unwrap_or_default();
     let mut is_used = false;

@@ -1,34 +1,63 @@
-//! Adds to and removes from the lists and objects of a HuJSON text, and keeps every other byte.
+//! Finds, adds, replaces and removes the values of a HuJSON text, and keeps every other byte.
 //!
 //! Syntax trees such as that of `jsonc-parser` also tidy the list that they change, for example its empty lines.
 
 use std::{collections::BTreeMap, ops::Range};
 
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, value::RawValue};
 
 const BLANKS: [char; 2] = [' ', '\t'];
 
-pub(super) struct Text {
+/// A valid text.
+pub struct Text {
     text: String,
     /// With spaces for comments and trailing commas, so that positions are the same.
     plain: String,
 }
 
 /// An entry of an object, or an element of a list. It stays valid while only its content changes.
-pub(super) struct Item {
+pub struct Item {
     /// Of an element: that of its list, and its index.
     pub name: String,
     start: usize,
     value: usize,
 }
 
-type Splice = (Range<usize>, String);
+/// A key or a value, anywhere in the text. Strings include their quotes.
+pub struct Span {
+    /// Of a key: that of its object.
+    pub path: Vec<Step>,
+    pub bytes: Range<usize>,
+    /// Where the entry or element begins: at the key, if there is one.
+    pub item_start: usize,
+    pub is_key: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    Key(String),
+    Index(usize),
+}
+
+/// Bytes of the text, and what replaces them.
+pub type Splice = (Range<usize>, String);
+
+impl Step {
+    pub fn is(&self, name: &str) -> bool {
+        matches!(self, Step::Key(key) if is_key(key, name))
+    }
+}
+
+/// Keys of a policy are compared without case, dashes and underscores.
+pub fn is_key(key: &str, name: &str) -> bool {
+    key.replace(['_', '-'], "").eq_ignore_ascii_case(name)
+}
 
 impl Text {
     /// This also bounds the size and the depth.
     pub fn parse(text: String) -> Result<Text, String> {
-        Ok(Text { plain: policy::hujson::standardize(&text).map_err(|error| error.to_string())?, text })
+        Ok(Text { plain: super::standardize(&text).map_err(|error| error.to_string())?, text })
     }
 
     pub fn as_str(&self) -> &str {
@@ -63,6 +92,39 @@ impl Text {
         Ok(entries.into_iter().map(item).collect())
     }
 
+    /// All keys and values in the order in which they end, so a list or an object follows its content.
+    pub fn spans(&self) -> Result<Vec<Span>, String> {
+        let mut spans = Vec::new();
+        self.collect_spans(&self.root(), Vec::new(), &mut spans)?;
+        Ok(spans)
+    }
+
+    /// `None` if the span holds another type.
+    pub fn read<T: DeserializeOwned>(&self, span: &Span) -> Option<T> {
+        serde_json::from_str(&self.plain[span.bytes.clone()]).ok()
+    }
+
+    /// The entry or element of a value, with the comma after it.
+    pub fn item_bytes(&self, value: &Span) -> Range<usize> {
+        value.item_start..self.comma_after(value.bytes.end).map_or(value.bytes.end, |comma| comma + 1)
+    }
+
+    /// The text after the splices, which may overlap.
+    pub fn spliced(&self, splices: Vec<Splice>) -> String {
+        self.spliced_part(0..self.text.len(), splices)
+    }
+
+    /// The same for a part of the text, in which the splices must lie.
+    pub fn spliced_part(&self, part: Range<usize>, mut splices: Vec<Splice>) -> String {
+        splices.sort_by_key(|(range, _)| range.start);
+        let (mut text, mut at) = (String::new(), part.start);
+        for (range, new) in splices {
+            text = text + &self.text[at..range.start.max(at)] + &new;
+            at = range.end.max(at);
+        }
+        text + &self.text[at..part.end]
+    }
+
     /// Its value is `null` until something is added to it.
     pub fn add_entry(&mut self, object: &Item, name: &str) -> Result<Item, String> {
         self.append(object, "{}", self.entries(object)?.pop(), &[format!("{}: null", Value::from(name))])?;
@@ -78,7 +140,8 @@ impl Text {
     pub fn remove(&mut self, items: &[Item], is_removed: impl Fn(usize, &Item) -> bool) -> Result<(), String> {
         let (mut cuts, mut last_kept) = (Vec::new(), None);
         for (at, item) in items.iter().enumerate() {
-            let (end, comma) = (self.end(item), self.comma_after(item));
+            let end = self.end(item.value);
+            let comma = self.comma_after(end);
             if !is_removed(at, item) {
                 last_kept = comma;
                 continue;
@@ -101,10 +164,10 @@ impl Text {
 
     fn append(&mut self, parent: &Item, empty: &str, last: Option<Item>, new: &[String]) -> Result<(), String> {
         if self.plain[parent.value..].starts_with("null") {
-            self.splice(vec![(parent.value..self.end(parent), empty.into())])?;
+            self.splice(vec![(parent.value..self.end(parent.value), empty.into())])?;
         }
         let Some(first) = new.first() else { return Ok(()) };
-        let (close, outer) = (self.end(parent) - 1, self.indent(parent.value));
+        let (close, outer) = (self.end(parent.value) - 1, self.indent(parent.value));
         let newline = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
         let step = self.entries(&self.root())?.first().map(|it| self.indent(it.start)).filter(|it| !it.is_empty());
         let inner = last.as_ref().filter(|last| self.text[parent.value..last.start].contains('\n'));
@@ -113,25 +176,37 @@ impl Text {
         let insert = |at: usize, text: String| (at..at, text);
         let closing_line =
             Some(self.text[..close].trim_end_matches(BLANKS)).filter(|it| it.ends_with('\n')).map(str::len);
-        self.splice(match (closing_line, last) {
-            (Some(at), Some(last)) if self.comma_after(&last).is_some() => vec![insert(at, lines + "," + newline)],
-            (Some(at), Some(last)) => vec![insert(self.end(&last), ",".into()), insert(at, lines + newline)],
+        self.splice(match (closing_line, last.map(|last| self.end(last.value))) {
+            (Some(at), Some(last_end)) if self.comma_after(last_end).is_some() => {
+                vec![insert(at, lines + "," + newline)]
+            }
+            (Some(at), Some(last_end)) => vec![insert(last_end, ",".into()), insert(at, lines + newline)],
             (Some(at), None) => vec![insert(at, lines + newline)],
-            (None, Some(last)) => vec![insert(self.end(&last), format!(", {}", new.join(", ")))],
+            (None, Some(last_end)) => vec![insert(last_end, format!(", {}", new.join(", ")))],
             (None, None) if empty == "[]" && first.starts_with('"') => vec![insert(close, new.join(", "))],
             (None, None) => vec![insert(close, format!("{newline}{lines}{newline}{outer}"))],
         })
     }
 
-    /// The ranges may overlap.
-    fn splice(&mut self, mut splices: Vec<Splice>) -> Result<(), String> {
-        splices.sort_by_key(|(range, _)| range.start);
-        let (mut text, mut at) = (String::new(), 0);
-        for (range, new) in splices {
-            text = text + &self.text[at..range.start.max(at)] + &new;
-            at = range.end.max(at);
+    fn splice(&mut self, splices: Vec<Splice>) -> Result<(), String> {
+        *self = Text::parse(self.spliced(splices))?;
+        Ok(())
+    }
+
+    fn collect_spans(&self, item: &Item, path: Vec<Step>, spans: &mut Vec<Span>) -> Result<(), String> {
+        let below = |step| [&path[..], &[step]].concat();
+        if self.plain[item.value..].starts_with('{') {
+            for entry in self.entries(item)? {
+                let key = entry.start..self.end(entry.start);
+                spans.push(Span { path: path.clone(), bytes: key, item_start: entry.start, is_key: true });
+                self.collect_spans(&entry, below(Step::Key(entry.name.clone())), spans)?;
+            }
+        } else if self.plain[item.value..].starts_with('[') {
+            for (index, element) in self.elements(item)?.iter().enumerate() {
+                self.collect_spans(element, below(Step::Index(index)), spans)?;
+            }
         }
-        *self = Text::parse(text + &self.text[at..])?;
+        spans.push(Span { path, bytes: item.value..self.end(item.value), item_start: item.start, is_key: false });
         Ok(())
     }
 
@@ -146,13 +221,14 @@ impl Text {
         start..start + value.get().len()
     }
 
-    fn end(&self, item: &Item) -> usize {
-        let value = <&RawValue>::deserialize(&mut serde_json::Deserializer::from_str(&self.plain[item.value..]));
-        self.span(value.expect("it was read before")).end
+    /// Of the key or value that starts here.
+    fn end(&self, start: usize) -> usize {
+        let value = <&RawValue>::deserialize(&mut serde_json::Deserializer::from_str(&self.plain[start..]));
+        self.span(value.expect("the text was checked")).end
     }
 
-    fn comma_after(&self, item: &Item) -> Option<usize> {
-        let mut rest = self.text[self.end(item)..].trim_start();
+    fn comma_after(&self, end: usize) -> Option<usize> {
+        let mut rest = self.text[end..].trim_start();
         while rest.starts_with('/') {
             rest = rest[2..].split_once(if rest.starts_with("//") { "\n" } else { "*/" })?.1.trim_start();
         }
