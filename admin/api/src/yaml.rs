@@ -1,6 +1,7 @@
 //! The one way to parse YAML: size, nesting and the expansion of aliases are bounded first.
 //!
 //! The library's time grows with the square of the depth of brackets, and it checks its own limit only afterwards.
+//! Parsers of YAML 1.2, such as `serde-saphyr`, have limits of their own, but refuse files that Headscale reads.
 
 use std::{cell::Cell, fmt, marker::PhantomData};
 
@@ -349,6 +350,18 @@ mod tests {
         let long = format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a,".repeat(10_000));
         assert!(matches!(error(&long), YamlError::TooManyAliases));
         assert!(!error("a: [").is_over_limit() && error("a: 1\nb: [\n").line().is_some());
+    }
+
+    #[test]
+    fn what_go_reads_beyond_the_standard_is_read() {
+        for (lenient, standard) in [
+            ("a: \"x\"# c\n", "a: x"),
+            ("a: [x]# c\n", "a: [x]"),
+            ("a: [\n\tx,\n\ty]\n", "a: [x, y]"),
+            ("a: |\n  x", "a: x"),
+        ] {
+            assert_eq!(parse_file(lenient).unwrap(), parse_file(standard).unwrap(), "{lenient:?}");
+        }
     }
 
     #[test]
