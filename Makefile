@@ -26,7 +26,7 @@ MINUTES ?= 480
 unexport MINUTES SUITE PART SINCE
 
 .PHONY: help run stop check test night test-release suite suites features lint lint-rust lint-scripts lint-dependencies audit \
-	package release site test-package old-package network soak keycloak bench sim torture fuzz
+	package release site test-package old-package older-package network soak keycloak bench sim torture fuzz
 
 help:
 	@echo "make run      build hsraft and start a three-member cluster on this machine; a second run keeps its data"
@@ -123,15 +123,18 @@ site:
 	@deploy/site/build.sh
 
 # The scenarios of chaos-tests/network/README.md: NETWORK="--runs 2 failover relay" chooses some. They install the released
-# program, or DEB=FILE. The scenario `upgrade` begins with the package of OLD_RELEASE, or with OLD_DEB=FILE.
+# program, or DEB=FILE. The scenario `upgrade` begins with the package of OLD_RELEASE, or with OLD_DEB=FILE;
+# `stopped-upgrade` with that of OLDER_RELEASE, or with OLDER_DEB=FILE.
 NETWORK ?= --jobs 2 --report network.md all
 OLD_RELEASE ?= bc28ab5
 OLD_DEB ?= $(if $(filter all upgrade upgrade-under-load mixed-versions finalize join-older,$(NETWORK)),$$(deploy/package/old-release.sh $(OLD_RELEASE)))
+OLDER_RELEASE ?= b5113fe
+OLDER_DEB ?= $(if $(filter all stopped-upgrade,$(NETWORK)),$$(deploy/package/old-release.sh $(OLDER_RELEASE)))
 NETWORK_TOOLS = python3=python3 dpkg-deb=dpkg debootstrap=debootstrap systemd-nspawn=systemd-container dnsmasq=dnsmasq-base \
 	promtool=prometheus faketime=faketime \
 	nft=nftables ping=iputils-ping openssl=openssl pgrep=procps
 
-# These two print the path of a .deb.
+# These three print the path of a .deb.
 test-package:
 	@program="$(RELEASED)"; \
 	rm -rf dist/network; \
@@ -141,13 +144,17 @@ test-package:
 old-package:
 	@deploy/package/old-release.sh $(OLD_RELEASE)
 
+older-package:
+	@deploy/package/old-release.sh $(OLDER_RELEASE)
+
 network: $(if $(DEB),,test-package)
 	@$(PREPARE) $(CLIENT_TOOLS) $(NETWORK_TOOLS)
 	@clients="$$(chaos-tests/tailscale/build.sh)"; \
 	old="$(OLD_DEB)"; \
+	older="$(OLDER_DEB)"; \
 	bench="$(if $(filter all soak upgrade-under-load abuse%,$(NETWORK)),$$($(PROGRAM) bench))"; \
 	chaos-tests/network/run.py --deb $(or $(DEB),dist/network/*.deb) $${old:+--old-deb "$$old"} $${bench:+--bench "$$bench"} \
-		--tailscale "$$clients" $(NETWORK)
+		$${older:+--older-deb "$$older"} --tailscale "$$clients" $(NETWORK)
 
 # SOAK="--minutes 30 --seed 7" shortens it, and repeats the faults of an earlier run.
 soak:

@@ -27,7 +27,7 @@ def new_join_line(member: Machine) -> str:
 
 
 def form(lab: Lab, size: int, package: Path | None = None) -> list[Machine]:
-    """A healthy cluster on a LAN. Every member is told its address, so that this works with older releases too."""
+    """A healthy cluster on a LAN."""
     members = lab.machines(size, package)
     lab.network.publish(member.host for member in members)
     init(members[0])

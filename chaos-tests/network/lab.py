@@ -15,6 +15,7 @@ from system import in_parallel, run
 class Options:
     package: Path
     old_package: Path | None
+    older_package: Path | None
     tailscale_folder: Path
     runs: int
     bench: Path | None

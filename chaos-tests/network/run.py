@@ -58,6 +58,7 @@ from scenarios import (
     slow_links,
     smoke,
     soak,
+    stopped_upgrade,
     upgrade,
     without_domain,
     wrong_member,
@@ -131,6 +132,7 @@ SCENARIOS: dict[str, Callable[[Context], None]] = {
     "upgrade": upgrade.run,
     "finalize": finalize.run,
     "join-older": upgrade.join_older_cluster,
+    "stopped-upgrade": stopped_upgrade.run,
     "no-hairpin": learned_address.without_hairpin,
     "both-families": learned_address.with_both_families,
     "hairpin": learned_address.with_hairpin,
@@ -156,6 +158,7 @@ def main() -> int:
     options = Options(
         arguments.deb,
         arguments.old_deb,
+        arguments.older_deb,
         arguments.tailscale,
         arguments.runs,
         arguments.bench,
@@ -192,6 +195,7 @@ def parse_arguments() -> argparse.Namespace:
     add("scenarios", nargs="+", choices=sorted({*plain, *SCENARIOS}), metavar="SCENARIO", help=summary)
     add("--deb", type=existing_path, required=True, metavar="FILE", help="the package to test")
     add("--old-deb", type=existing_path, metavar="FILE", help="the package that the upgrade scenarios start from")
+    add("--older-deb", type=existing_path, metavar="FILE", help="the package of the release before that one")
     add("--tailscale", type=existing_path, required=True, metavar="DIR", help="has tailscaled and tailscale")
     add("--bench", type=existing_path, metavar="FILE", help="the benchmark program, for emulated clients")
     add("--minutes", type=positive, default=120, metavar="N", help="the length of `soak` (120)")
@@ -212,6 +216,7 @@ def parse_arguments() -> argparse.Namespace:
             arguments.old_deb,
             {"upgrade", "upgrade-under-load", "mixed-versions", "finalize", "join-older", "all"},
         ),
+        ("--older-deb", arguments.older_deb, {"stopped-upgrade", "all"}),
         ("--bench", arguments.bench, {"soak", "upgrade-under-load", "abuse", *abuse.SCENARIOS, "all"}),
     ):
         if value is None and (chosen := needing & set(arguments.scenarios)):

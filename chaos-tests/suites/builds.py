@@ -71,4 +71,5 @@ ANSIBLE = packages("Ansible", "ansible-playbook=ansible-core jq=jq curl=curl")
 
 PACKAGE = Build("package", "make --silent test-package", "DEB", minutes=50)
 OLD_PACKAGE = Build("previous package", "make --silent old-package", "OLD_DEB", minutes=35)
+OLDER_PACKAGE = Build("package before that", "make --silent older-package", "OLDER_DEB", minutes=35)
 BENCH = Build("load generator", "deploy/build/program.sh bench", minutes=2)

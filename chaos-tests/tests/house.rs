@@ -6,6 +6,8 @@ mod alerts;
 mod features;
 #[path = "house/inputs.rs"]
 mod inputs;
+#[path = "house/levels.rs"]
+mod levels;
 #[path = "house/modules.rs"]
 mod modules;
 #[path = "house/operators.rs"]
@@ -303,10 +305,10 @@ fn sources(root: &std::path::Path, folders: &[&str]) -> Vec<std::path::PathBuf> 
     let disk = world::real::world().disk;
     while let Some(place) = left.pop() {
         for name in disk.list(&place).unwrap() {
-            let path = place.join(name);
+            let path = place.join(&name);
             match path.extension() {
                 Some(end) if end == "rs" => found.push(path),
-                None => left.push(path),
+                None if path.is_dir() && name != "node_modules" => left.push(path),
                 _ => {}
             }
         }

@@ -34,8 +34,8 @@ fn three_machines_serve_a_tailnet() {
     page.finish();
 }
 
-/// Building the previous release would take too long; `make network` upgrades from it. Here the cluster has the data and
-/// the feature level of the first release, and the old package has the binary under test with a mark and a lower version.
+/// Building the previous release would take too long; `make network` upgrades from it. Here the cluster has the data of
+/// the first release at the level of the previous one, and the old package has the binary under test with a mark and a lower version.
 #[test]
 fn an_upgrade_is_rolled_back_repeated_and_finalized() {
     let Some(machines) = Machines::new("an_upgrade_is_rolled_back_repeated_and_finalized") else { return };

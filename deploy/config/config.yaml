@@ -163,8 +163,8 @@ randomize_client_port: false
 presence:
   # How long a node stays online after its map stream ends. (shared)
   grace: 10s
-  # How long a node stays online after its member fails. From feature level 8, this is added to the 120 seconds
-  # that a client needs to notice. (shared)
+  # How long a node stays online after its member fails. This is added to the 120 seconds that a client needs to
+  # notice. (shared)
   member_loss_grace: 60s
 
 cluster:

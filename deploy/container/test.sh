@@ -42,20 +42,20 @@ data=$HSRAFT_CLUSTER_DATA_DIR name=$HSRAFT_CLUSTER_NAME
 cluster() { cat "$data/identity"; }
 settle() { echo "$1" >"$data/identity.new" && mv "$data/identity.new" "$data/identity"; }
 [ "$1" != --config ] || shift 2
-case $1 in
-configtest) exit ;;
-data)
+case "$1 ${2:-}" in
+configtest*) exit ;;
+"member data")
     if [ -s "$data/identity" ]; then
         printf '{"state":"member","member":"%s","cluster_id":"%s"}\n' "$name" "$(cluster)"
     else
         echo '{"state":"empty","member":null,"cluster_id":null}'
     fi
     exit ;;
-snapshot) echo '[]'; exit ;;
-members) sed 's/.*/{"name":"&"}/' "$CLUSTERS/$(cluster)" | tr -d '\n' ; exit ;;
-token) sleep 1; echo "hsr1.$(cluster).secret"; exit ;; # a slow disk
-serve) [ -s "$data/identity" ] || settle "$(tr -cd a-z </dev/urandom | head -c 8)" ;;
-join)
+"backup list") echo '[]'; exit ;;
+"member list") sed 's/.*/{"name":"&"}/' "$CLUSTERS/$(cluster)" | tr -d '\n' ; exit ;;
+"member token") sleep 1; echo "hsr1.$(cluster).secret"; exit ;; # a slow disk
+serve*) [ -s "$data/identity" ] || settle "$(tr -cd a-z </dev/urandom | head -c 8)" ;;
+join*)
     id=$(echo "$HSRAFT_JOIN_TOKEN" | cut -d . -f 2)
     # A name that is taken needs --replace, and a free one must not have it.
     if grep -qx "$name" "$CLUSTERS/$id"; then [ "${3:-}" = --replace ]; else [ -z "${3:-}" ]; fi

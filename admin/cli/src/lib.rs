@@ -156,7 +156,7 @@ fn with_full_commands(mut error: clap::Error) -> clap::Error {
         .filter(|noun| !noun.is_hide_set())
         .filter_map(|noun| Some(format!("hsraft {} {}", noun.get_name(), noun.find_subcommand(word)?.get_name())));
     let found = Vec::from_iter(found);
-    if (1..=2).contains(&found.len()) {
+    if (1..=3).contains(&found.len()) {
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(found));
     }
     error

@@ -207,7 +207,7 @@ fn nonsense_is_refused_with_exit_code_2() {
 
 #[test]
 fn a_command_without_its_noun_is_refused_with_its_full_name() {
-    for (word, full) in [("restart", "hsraft member restart"), ("upgrade", "hsraft cluster upgrade")] {
+    for (word, full) in [("restart", "hsraft member restart"), ("history", "hsraft cluster history")] {
         let error = with_full_commands(command().try_get_matches_from(["hsraft", word]).unwrap_err());
         assert!(error.exit_code() == 2 && error.to_string().contains(full), "{error}");
     }

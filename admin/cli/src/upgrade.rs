@@ -6,7 +6,7 @@ use api::{
 };
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use state_machine::{FEATURE_LEVEL, SERVING_LEVEL, codec, codes, steps_without_rolling_upgrade};
+use state_machine::{FEATURE_LEVEL, PREVIOUS_RELEASE, SERVING_LEVEL, codec, codes, steps_without_rolling_upgrade};
 
 use super::{
     context::CommandContext,
@@ -41,7 +41,7 @@ pub struct FinalizeArgs {
     /// Do not wait until all members have run the new version for five minutes; for lab clusters
     #[arg(long)]
     now: bool,
-    /// Users who get the admin role immediately after finalizing, so that they stay in autogroup:admin
+    /// For data from 0.1.0: users who get the admin role, so that they stay in autogroup:admin
     #[arg(long, value_delimiter = ',', value_name = "USERS")]
     admins: Vec<String>,
 }
@@ -141,7 +141,7 @@ pub fn page(upgrade: &UpgradeStatus) -> String {
         _ if let Some(obstacle) = &upgrade.waiting_for => format!("this member does not serve yet: {obstacle}"),
         None => "a member has not reported its version; find it with hsraft member list and start it".to_owned(),
         Some(common) if upgrade.can_finalize => format!(
-            "all members have supported feature level {common} for {}; when you no longer need to roll back, run: \
+            "all members have supported feature level {common} for {}; when you no longer need to roll back to {PREVIOUS_RELEASE}, run: \
              hsraft cluster upgrade finalize (this cannot be undone)",
             span(upgrade.common_for_secs * 1000)
         ),
@@ -170,10 +170,15 @@ fn losses(upgrade: &UpgradeStatus) -> String {
 
 async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandContext) -> Result<i32, Problem> {
     let before = ask(ctx).await?;
-    if let Some(obstacle) = before.waiting_for.as_ref().filter(|_| !before.can_finalize) {
-        return Err(Problem::of(&codes::RAISE_PENDING, format!("nothing can be finalized yet: {obstacle}")));
+    // A member that waits knows best whether it is for this command.
+    let serves = before.waiting_for.is_none();
+    // Whoever repeats the command to add a user does not mean to end the rollback too.
+    if serves && before.feature_level >= SERVING_LEVEL && !admins.is_empty() {
+        let text = "users already have roles, so --admins does not apply, and nothing was changed; run: hsraft users \
+                    set-role NAME admin";
+        return Err(Problem::of(&codes::USAGE, text));
     }
-    if before.common_level.is_some() && !before.can_finalize {
+    if serves && before.common_level.is_some() && !before.can_finalize {
         let older: Vec<&str> = before
             .members
             .iter()
@@ -181,16 +186,13 @@ async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandConte
             .map(|member| member.name.as_str())
             .collect();
         if before.members.len() == older.len() {
-            if !admins.is_empty() {
-                ctx.output.warn(&["--admins is ignored; use: hsraft users set-role NAME admin".to_owned()]);
-            }
             ctx.output.done("Nothing to finalize: all features of this version are enabled")?;
             return Ok(exit::OK);
         }
         return Err(Problem::of(
             &codes::PROGRAM_TOO_OLD,
             format!(
-                "{} still runs an older version; upgrade it first: hsraft cluster upgrade status",
+                "an older version still runs on {}; upgrade there first, and see: hsraft cluster upgrade status",
                 older.join(", ")
             ),
         ));
@@ -202,7 +204,11 @@ async fn finalize(FinalizeArgs { now, admins }: FinalizeArgs, ctx: &CommandConte
             false => format!("These users get the admin role and stay in autogroup:admin: {}", admins.join(", ")),
         });
     }
-    if !ctx.require_confirmation("After finalizing, no member can be rolled back to the previous version. Continue?")? {
+    let question = match serves {
+        false => "The members will serve, and only a restore leads back to the old version. Continue?",
+        true => "After finalizing, no member can be rolled back to the previous version. Continue?",
+    };
+    if !ctx.require_confirmation(question)? {
         super::users::declined(ctx, "Nothing was changed")?;
         return Ok(exit::OK);
     }

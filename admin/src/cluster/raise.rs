@@ -38,6 +38,11 @@ async fn not_yet(Shared(cluster): Shared<Cluster>) -> ApiError {
     ApiError::unfit(&codes::RAISE_PENDING, format!("this member does not serve yet: {obstacle}"))
 }
 
+/// The lists that the usual message names are not served yet.
+fn unknown(what: &str) -> ApiError {
+    ApiError::not_found(format!("{what} is not found, and nothing was changed; see: hsraft cluster upgrade status"))
+}
+
 async fn status(Shared(cluster): Shared<Cluster>) -> Reply<UpgradeStatus> {
     let state = cluster.latest();
     let waiting_for = (state.feature_level() < SERVING_LEVEL).then(|| cluster.raise_obstacle().borrow().clone());
@@ -49,9 +54,11 @@ async fn finalize(
     Shared(cluster): Shared<Cluster>,
     Json(request): StrictJson<FinalizeRequest>,
 ) -> Result<Reply<UpgradeStatus>, ApiError> {
-    let admins = request.admins_in(&cluster.latest())?;
+    let admins = request.admins_in(&cluster.latest()).map_err(|_| unknown("a user of --admins"))?;
     let raise = Command::RaiseFeatureLevel { level: SERVING_LEVEL, at_once: true };
-    Backend::propose_as(&cluster, cluster.new_request(), CALLER.into(), raise).await??;
+    if !matches!(Backend::propose_as(&cluster, cluster.new_request(), CALLER.into(), raise).await, Ok(Ok(_))) {
+        return Err(not_yet(Shared(cluster)).await);
+    }
     for command in cluster.latest().commands_to_appoint(&admins) {
         let proposer = Proposer { by: CALLER.into(), api: Some(Box::default()) };
         Backend::propose_as(&cluster, cluster.new_request(), proposer, command).await??;
@@ -64,7 +71,10 @@ async fn remove(
     Path(name): Path<String>,
     query: Query<RemoveMemberQuery>,
 ) -> Result<Reply<Empty>, ApiError> {
-    let member = members::find(&cluster.latest(), &name)?;
+    let member = members::find(&cluster.latest(), &name).map_err(|_| unknown(&format!("member {name:?}")))?;
+    if cluster.leader().is_none() {
+        return Err(not_yet(Shared(cluster)).await);
+    }
     Backend::remove_member(&cluster, member, query.risk_quorum, CALLER.into()).await?;
     Ok(Reply(Empty {}))
 }

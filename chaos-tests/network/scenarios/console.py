@@ -126,7 +126,9 @@ class Steps:
         if self._files_and_processes() != self.untouched:
             raise ScenarioError("a file was edited, or a member has restarted")
         for member in self.members:
-            shown = member.run("journalctl -u hsraft; hsraft settings list; hsraft settings history; hsraft cluster audit tail")
+            shown = member.run(
+                "journalctl -u hsraft; hsraft settings list; hsraft settings history; hsraft cluster audit tail"
+            )
             if keycloak.SECRET in shown or BUCKET_SECRET in shown:
                 raise ScenarioError(f"{member.name} shows a stored secret")
             member.run("systemctl stop hsraft")

@@ -54,7 +54,9 @@ def _check(context: Context, members: Sequence[Machine]) -> None:
     for member in members:
         result = member.attempt("hsraft member check")
         if result.returncode != 0 or any(line.startswith("FAIL") for line in result.stdout.splitlines()):
-            context.results.say(f"`hsraft member check` on {member.name} ended with {result.returncode}:\n{result.stdout}")
+            context.results.say(
+                f"`hsraft member check` on {member.name} ended with {result.returncode}:\n{result.stdout}"
+            )
             failures += 1
     context.results.count("members at which `hsraft member check` fails", failures, goal=0)
 

@@ -1,4 +1,4 @@
-"""`hsraft nodes diagnose` names each cause, with the source, the destination and the operator at three different members."""
+"""`hsraft nodes diagnose` names each cause, with source, destination and operator at three different members."""
 
 import json
 import shlex

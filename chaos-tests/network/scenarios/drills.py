@@ -87,7 +87,9 @@ def _prepare(round_trip_ms: int, context: Context) -> tuple[Tailnet, Client]:
 
 
 def _names(member: Machine) -> list[str]:
-    return [it["name"] for it in json.loads(member.run("hsraft cluster drill list -o json")) if it["stage"] == "cluster"]
+    return [
+        it["name"] for it in json.loads(member.run("hsraft cluster drill list -o json")) if it["stage"] == "cluster"
+    ]
 
 
 def _drill(context: Context, member: Machine, name: str) -> Any:

@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 import cluster
-from bucket import Bucket
 from client import new_login_line
 from machine import Machine
 from network import SERVER_NAME, Links
@@ -18,7 +17,6 @@ from system import ScenarioError, require, wait_until
 ROUND_TRIP_MS = 70
 SAMPLES = 8
 ATTEMPTS = 3
-BUCKET_HOST_NUMBER = 84
 DEVICES = "v2/tailnet/-/devices"
 # `#` stands for a number that differs in each request.
 WRITES: list[tuple[str, str, object]] = [
@@ -64,10 +62,6 @@ def run(context: Context) -> None:
         cluster.wait_until_connected(members)
         credentials += _credentials(member, key)[:2]
         check()
-    host = context.lab.network.add_host("bucket", BUCKET_HOST_NUMBER, BUCKET_HOST_NUMBER, context.cleanup)
-    of_new_level = [Bucket(host, context.cleanup).settings_command(), "hsraft users invite alice"]
-    for command in of_new_level:
-        require(first.attempt(command).stdout, "hsraft cluster upgrade finalize")
     first.run("hsraft cluster upgrade finalize --now --force")
     require(first.run("hsraft cluster upgrade status"), "nothing to finalize")
     check()
@@ -82,8 +76,6 @@ def run(context: Context) -> None:
     results.say("data, keys, sessions, access tokens and the backup work after the upgrade")
     for write, count in _round_trips(members, key, 100).items():
         results.count(f"round trips, {write}", count, goal=before[write])
-    for command in of_new_level:
-        members[1].run(command)
 
 
 def _credentials(member: Machine, key: str) -> list[tuple[str, str]]:
@@ -104,7 +96,7 @@ def _round_trips(members: Sequence[Machine], key: str, first_number: int) -> dic
     counts = {}
     for write in WRITES:
         numbers = itertools.count(first_number)
-        # 0.2.0 transfers leadership after a single slow sync, and the samples are then of the other role.
+        # If the leadership moves meanwhile, the samples are of the other role.
         for _ in range(ATTEMPTS):
             cluster.make_leader(members, members[0])
             for role, member in (("leader", members[0]), ("follower", members[1])):

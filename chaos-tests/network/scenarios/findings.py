@@ -132,7 +132,9 @@ def remember(later_secs: int, context: Context) -> None:
     require(others[0], "hs1 无法访问")
     require(others[-1], "已恢复", "hs1 无法访问")
     for member in tailnet.members:
-        (entry,) = json.loads(member.run("hsraft cluster history --since 2h --code member_unreachable -o json"))["entries"]
+        (entry,) = json.loads(member.run("hsraft cluster history --since 2h --code member_unreachable -o json"))[
+            "entries"
+        ]
         context.results.seconds("error of the recorded duration", abs(entry["seconds"] - KILLED_SECS), 10)
         if not {second.name, third.name} & set(entry["leaders"]):
             raise ScenarioError(f"no survivor is named as the leader: {entry}")

@@ -191,7 +191,10 @@ def provider_faults(context: Context) -> None:
     company = KeycloakCompany(context)
     admin, network = company.members[0], context.lab.network
     key = admin.run("hsraft apikeys create").split()[0]
-    prometheus, audit = Prometheus(context.lab, key, context.logs, context.cleanup), admin.run("hsraft cluster audit export")
+    prometheus, audit = (
+        Prometheus(context.lab, key, context.logs, context.cleanup),
+        admin.run("hsraft cluster audit export"),
+    )
 
     def endure(state: str, alert: str, secs: float) -> None:
         began = time.monotonic()

@@ -259,7 +259,9 @@ def keep_revocations(context: Context) -> None:
     time.sleep(2)
     moment = datetime.now(UTC).isoformat()
     time.sleep(2)
-    first.run(f"hsraft cluster relays delete {relay.name} --force && hsraft nodes delete --identifier {stolen.name} --force")
+    first.run(
+        f"hsraft cluster relays delete {relay.name} --force && hsraft nodes delete --identifier {stolen.name} --force"
+    )
     first.run("hsraft users set-role eve member && hsraft settings set oidc.console.admin '[ann@example.com]'")
     net.create_users(first, "later", 2)
     dropped = context.start_client(5, first)

@@ -88,9 +88,8 @@ def _old_copy(tailnet: Tailnet) -> Iterator[None]:
     require(victim.run(f"cat {DATA}/quarantine.txt"), "old copy", "--replace hs1")
     token = tailnet.others[0].run_in_terminal("hsraft member token create --name hs1")
     line = printed_line(token, "hsraft join")
-    victim.run(
-        f"systemctl stop hsraft; hsraft member data set-aside && {line}{'' if '--replace' in line else ' --replace hs1'}"
-    )
+    replace = "" if "--replace" in line else " --replace hs1"
+    victim.run(f"systemctl stop hsraft; hsraft member data set-aside && {line}{replace}")
     cluster.wait_for_voters(tailnet.others, len(tailnet.members))
     _take_snapshot(tailnet)
 

@@ -91,7 +91,8 @@ class Coverage(unittest.TestCase):
 
     def test_every_target_of_the_makefile_that_tests_is_in_a_suite(self):
         targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
-        not_tests = {"help", "run", "stop", "features", "package", "release", "test-package", "old-package", "keycloak"}
+        packages = {"package", "test-package", "old-package", "older-package"}
+        not_tests = {"help", "run", "stop", "features", "release", "keycloak", *packages}
         read_the_table = {"check", "test", "night", "test-release", "suite", "suites"}
         shorthands = {"lint": "make lint-rust", "sim": "--seeds", "soak": "soak.md", "fuzz": "fuzz/run.sh"}
         for target in targets - not_tests - read_the_table:

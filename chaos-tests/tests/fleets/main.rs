@@ -4,6 +4,7 @@ mod concurrent_changes;
 mod devices;
 mod lists;
 mod lock;
+mod old_admins;
 mod policy;
 mod released;
 mod revoked_keys;

@@ -10,6 +10,7 @@ use std::{
 use chaos_tests::{harness, programs, torture::process_cluster::TIMEOUT};
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::skip;
 use tokio::{
     process::{Child, Command},
     time::{Instant, sleep},
@@ -30,6 +31,8 @@ const OUTPUTS: [(&str, &str); 12] = [
     ("services.json", "services list -o json"),
     ("users.json", "users list -o json"),
 ];
+
+const MEMBERS: [&str; 3] = ["one", "two", "three"];
 
 /// Only the routes and metrics of the newest release bind.
 const NEWEST: &str = "chaos-tests/released/bc28ab5";
@@ -54,6 +57,52 @@ async fn backups_restore_the_released_output() {
         let _member = serve(folder.path()).await;
         // A restore revokes all join tokens, and with them the relay hosts that have not joined.
         compare_outputs(&release, folder.path(), &["relays.json"]).await;
+    }
+}
+
+#[tokio::test]
+async fn killed_clusters_apply_their_last_entries() {
+    let isolate = repository().join("chaos-tests/tailscale/isolate.sh");
+    if !Command::new(&isolate).arg("true").status().await.unwrap().success() {
+        return skip("killed_clusters_apply_their_last_entries", "cannot create a network namespace");
+    }
+    for killed in killed_clusters() {
+        let folder = untar(&killed, &["members.tar.gz"]).await;
+        let members = MEMBERS.map(|name| folder.path().join(name));
+        for member in &members {
+            let left = raft::backup::inspect_folder(&member.join("data"), None, &world::real::world()).await.unwrap();
+            assert!(left.applied < left.last.0, "{member:?} of {killed:?} has nothing to apply");
+        }
+        // The members know each other by fixed ports. The socket of the command line reaches into the namespace.
+        let script =
+            r#"for name; do (cd "$name"; exec setpriv --pdeathsig KILL "$0" serve --config config.yaml) & done; wait"#;
+        let mut command = Command::new(&isolate);
+        command.args(["sh", "-c", script]).arg(programs::hsraft().unwrap()).args(MEMBERS).current_dir(&folder);
+        let mut all = command.stdin(Stdio::null()).kill_on_drop(true).spawn().unwrap();
+        for member in &members {
+            until_serving(member, &mut all).await;
+            compare_outputs(&killed, member, &[]).await;
+        }
+        hsraft(&members[0], "cluster verify").await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn backups_restore_the_released_output_of_an_earlier_time() {
+    for killed in killed_clusters() {
+        let (release, earlier) = (killed.parent().unwrap(), killed.join("earlier"));
+        let (folder, backup) = (unpack(release).await, untar(&killed, &["backup.tar.gz"]).await);
+        std::fs::remove_dir_all(folder.path().join("data")).unwrap();
+        std::fs::copy(release.join("recovery-key.txt"), folder.path().join("key.txt")).unwrap();
+        let (backup, at) = (backup.path().join("backup"), harness::read_text(&earlier.join("time.txt")));
+        let restore = format!(
+            "backup restore {} --at {} --keep-revocations none --data-dir data --name one --recovery-key-file key.txt",
+            backup.display(),
+            at.trim()
+        );
+        hsraft(folder.path(), &restore).await.unwrap();
+        let _member = serve(folder.path()).await;
+        compare_outputs(&earlier, folder.path(), &[]).await;
     }
 }
 
@@ -151,7 +200,7 @@ fn first_difference(released: &Value, current: &Value, path: &str) -> Option<Str
     }
 }
 
-fn repository() -> &'static Path {
+pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
@@ -163,14 +212,25 @@ fn releases() -> Vec<PathBuf> {
     releases
 }
 
-/// With free ports instead of those that the file names.
-async fn unpack(release: &Path) -> TempDir {
-    let (folder, world) = (tempfile::tempdir().unwrap(), world::real::world());
-    for archive in ["member.tar.gz", "backup.tar.gz"] {
+fn killed_clusters() -> Vec<PathBuf> {
+    let killed = Vec::from_iter(releases().into_iter().map(|it| it.join("killed")).filter(|path| path.is_dir()));
+    assert!(killed.len() >= 2, "{killed:?}");
+    killed
+}
+
+async fn untar(from: &Path, archives: &[&str]) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for archive in archives {
         let mut tar = Command::new("tar");
-        tar.args(["--no-same-owner", "-xzf"]).arg(release.join(archive)).current_dir(&folder);
+        tar.args(["--no-same-owner", "-xzf"]).arg(from.join(archive)).current_dir(&folder);
         assert!(tar.status().await.unwrap().success());
     }
+    folder
+}
+
+/// With free ports instead of those that the file names.
+pub async fn unpack(release: &Path) -> TempDir {
+    let (folder, world) = (untar(release, &["member.tar.gz", "backup.tar.gz"]).await, world::real::world());
     let (path, first) = (folder.path().join("config.yaml"), harness::free_ports(&world, 3).await.unwrap());
     let mut text = harness::read_text(&path);
     for (port, (key, released)) in
@@ -182,18 +242,27 @@ async fn unpack(release: &Path) -> TempDir {
     folder
 }
 
-async fn serve(folder: &Path) -> Child {
+pub async fn serve(folder: &Path) -> Child {
+    let mut member = start(folder);
+    until_serving(folder, &mut member).await;
+    member
+}
+
+pub fn start(folder: &Path) -> Child {
     let mut command = Command::new(programs::hsraft().unwrap());
     command.args(["serve", "--config", "config.yaml"]).current_dir(folder).stdin(Stdio::null()).kill_on_drop(true);
-    let (mut member, deadline) = (command.spawn().unwrap(), Instant::now() + TIMEOUT);
+    command.spawn().unwrap()
+}
+
+pub async fn until_serving(folder: &Path, member: &mut Child) {
+    let deadline = Instant::now() + TIMEOUT;
     while let Err(error) = hsraft(folder, "users list").await {
         assert!(Instant::now() < deadline && member.try_wait().unwrap().is_none(), "it does not serve: {error}");
         sleep(Duration::from_millis(50)).await;
     }
-    member
 }
 
-async fn hsraft(folder: &Path, words: &str) -> Result<String, String> {
+pub async fn hsraft(folder: &Path, words: &str) -> Result<String, String> {
     let mut command = Command::new(programs::hsraft().unwrap());
     command.args(words.split(' ')).args(["--config", "config.yaml"]).current_dir(folder).stdin(Stdio::null());
     let output = command.output().await.unwrap();

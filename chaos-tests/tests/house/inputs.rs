@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{alerts::root, read, sources};
 
 /// The files in these folders whose production code contains one of the texts.
-fn files_with(folders: &[&str], texts: &[&str]) -> BTreeSet<String> {
+pub fn files_with(folders: &[&str], texts: &[&str]) -> BTreeSet<String> {
     let names = sources(&root(), folders).into_iter().filter_map(|file| {
         let (source, name) = (read(file.to_str()?), file.strip_prefix(root()).ok()?.to_str()?);
         let production = source.split("#[cfg(test)]\nmod tests {").next()?;
@@ -75,8 +75,6 @@ fn what_api_callers_ask_for_passes_the_throttle() {
         "federation/spent_keys.rs",
         // Once after a command that has passed.
         "nodes/updates.rs",
-        // Only with the permission to write to the cluster, or its token for a drill.
-        "cluster/drills/writes.rs",
     ];
     assert_eq!(found, expected.map(|file| format!("admin/src/{file}")).into());
 }

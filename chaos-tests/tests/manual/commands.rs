@@ -10,7 +10,7 @@ const BEFORE: [&str; 5] = ["|", "&&", "||", "sudo", "$("];
 /// How a text goes on after "hsraft" where that is the name of the product, a user or a key, and no command.
 const PROSE: &str = "-g hsraft, --example, --priority, --set, -keyout, -type, -- , access tokens, address check, and, as, at, \
     binary, cannot, checks, cluster on, configuration, console, does, drill 1, err, error, exported, f, first, for, found {, has, \
-    hsraft, is, lacks, may, members that, nodes attributes on, oidc, on, package, reads, refresh, refuse, relay host, relay key, \
+    hsraft, is, lacks, may, members that, nodes attributes on, oidc, on, package, reads, refresh, refuse, refuses, relay\", relay host, relay key, \
     repeated, requires, running, runs, server, service, shows, sign-in, sim, stored, supports, tailnet, targets, tested, that, to, \
     token key, user, uses";
 
@@ -93,7 +93,7 @@ fn mentions(text: &str) -> Vec<Vec<String>> {
     for line in text.lines().filter(|line| !is_comment(line) || line.trim_start().starts_with("#[")) {
         let line = line.replace("\\n", ";").replace("bin/hsraft", " hsraft").replace("./hsraft", " hsraft");
         for (at, name) in line.match_indices("hsraft ") {
-            let (before, rest) = (&line[..at], &line[at + name.len()..]);
+            let (before, rest) = (&line[..at], line[at + name.len()..].trim_start());
             let begins = |phrase: &str| {
                 rest.strip_prefix(phrase).is_some_and(|after| !after.starts_with(|it: char| it.is_alphanumeric()))
             };
@@ -163,7 +163,7 @@ fn commands_in_scripts_and_messages_exist() {
             continue;
         }
         let text = page::read(&file);
-        let mut calls = mentions(&text);
+        let mut calls = mentions(text.split("#[cfg(test)]\nmod tests {").next().unwrap());
         if name.starts_with("admin/console/src/") && !name.ends_with("text/commands.ts") {
             calls.extend(console_calls(&text));
         }

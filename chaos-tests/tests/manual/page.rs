@@ -8,7 +8,8 @@ use std::{
 use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
 
 /// Build output and dependencies, at any depth.
-const NOT_SOURCES: [&str; 6] = [".git", "target", "dist", "node_modules", "__pycache__", "screens"];
+const NOT_SOURCES: [&str; 8] =
+    [".git", "target", "dist", "node_modules", "__pycache__", ".ruff_cache", ".mypy_cache", "screens"];
 /// The directories that hold the repository's files; `make run` and users create others beside them.
 const TOP: [&str; 10] =
     [".ci", ".github", "admin", "chaos-tests", "deploy", "derp", "docs", "node", "raft", "state-machine"];

@@ -136,7 +136,7 @@ pub struct Control {
     pub name: String,
     noise_private: Zeroizing<[u8; 32]>,
     noise_public: MachineKey,
-    /// See `admin::RouterOptions::request_id_key`.
+    /// The ids of repeated API requests are derived from it.
     pub request_id_key: [u8; 32],
     challenge: ChallengeKey,
 }

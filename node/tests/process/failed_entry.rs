@@ -117,7 +117,7 @@ async fn recover_stops_before_the_entry() {
     let plan = ["cluster", "recover", "plan", "--survivor", data.to_str().unwrap()];
     member.until(&plan, &format!("add --before {index}")).await;
     let last = (index.parse::<u64>().unwrap() - 1).to_string();
-    let recover = ["cluster", "recover", "--force-new-cluster", "--data-dir", plan[3], "--acknowledge-data-loss"];
+    let recover = ["cluster", "recover", "--force-new-cluster", "--data-dir", plan[4], "--acknowledge-data-loss"];
     member.process.word(&[&recover[..], &["--before", &index, "--expect-last-log", &last]].concat()).await.unwrap();
     member.process =
         Process::start(member.process.folder, &member.config, |path| armed(serve(path), &member.port)).await;

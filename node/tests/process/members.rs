@@ -255,7 +255,7 @@ async fn a_folder_without_its_key_is_locked() {
     assert!(refused.contains("--expect-last-log"), "the log went on: {refused}");
     let plan = json(&open, &["cluster", "recover", "plan", "--survivor", data.to_str().unwrap()]).await;
     let last = plan[0]["last_log"].to_string();
-    let force: Vec<&str> = force.iter().enumerate().map(|(at, word)| if at == 5 { &last } else { *word }).collect();
+    let force: Vec<&str> = force.iter().enumerate().map(|(at, word)| if at == 6 { &last } else { *word }).collect();
     open.word(&force).await.unwrap();
     let Process { folder, .. } = open;
     let mut anew = Process::start(folder, &config("hs1", more), serve).await;

@@ -77,7 +77,7 @@ async fn members_that_restart_in_the_same_moment_take_turns_and_lose_nothing() {
         let at = |name: &str| folder.path().join(name).display().to_string();
         // Whoever is away when this one begins to be is drained.
         let command = format!(
-            "{PROGRAM} members -o json --socket {} > {} && kill -TERM $(cat {})",
+            "{PROGRAM} member list -o json --socket {} > {} && kill -TERM $(cat {})",
             at("hsraft.sock"),
             at("seen"),
             at("pid")

@@ -18,15 +18,10 @@ use crate::{
 };
 
 /// What one end remembers of the stream.
+#[derive(Default)]
 pub struct ProbeCodec {
     probes: Deltas,
     reports: Deltas,
-}
-
-impl Default for ProbeCodec {
-    fn default() -> ProbeCodec {
-        ProbeCodec { probes: Deltas::default(), reports: Deltas::default() }
-    }
 }
 
 fn read<T: serde::de::DeserializeOwned>(data: Result<Bytes, Status>) -> Result<T, Status> {

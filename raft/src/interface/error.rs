@@ -103,7 +103,11 @@ impl StartError {
         match self {
             StartError::InvalidOption(_) => (2, &codes::START_OPTION),
             StartError::NoMember(_) => (2, &codes::START_NOTHING),
-            StartError::Refused { code, .. } if **code == codes::PROGRAM_TOO_OLD => (13, code),
+            StartError::Refused { code, .. }
+                if [&codes::PROGRAM_TOO_OLD, &codes::UPGRADE_NOT_ROLLING].contains(code) =>
+            {
+                (13, code)
+            }
             StartError::Refused { code, .. } => (2, code),
             StartError::Token { code, .. } => (10, code),
             StartError::WrongPin(_) => (11, &codes::START_WRONG_PIN),

@@ -145,6 +145,7 @@ async fn until_waiting_for(member: &Cluster, text: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_finds_an_older_cluster_serving_exits_unchanged() {
     let (mut places, [one, two, three]) = older_cluster().await;
+    let id = three.me();
     three.shutdown().await;
     drop(three);
     let place = &mut places[2];
@@ -158,7 +159,7 @@ async fn a_member_that_finds_an_older_cluster_serving_exits_unchanged() {
     assert_eq!((error.exit_code(), error.code().number), (13, 1204), "{error}");
     assert!(error.to_string().contains(&state_machine::steps_without_rolling_upgrade()), "{error}");
     assert_eq!(stored(place).await, before);
-    assert_eq!(one.latest().member(state_machine::MemberId(3)).unwrap().feature_level, OLDER);
+    assert_eq!(one.latest().member(id).unwrap().feature_level, OLDER);
 
     place.feature_level = OLDER;
     let three = place.again().await;

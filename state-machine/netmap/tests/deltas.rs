@@ -202,11 +202,16 @@ fn pages_are_sent_when_they_change() {
 }
 
 #[test]
-fn the_relay_of_a_silent_member_leaves_the_map() {
+fn the_relay_of_a_silent_member_leaves_its_region() {
     let mut fixture = fixture();
-    let regions = |frame: &Value| -> Vec<String> {
-        frame["DERPMap"]["Regions"].as_object().map(|regions| regions.keys().cloned().collect()).unwrap_or_default()
+    // Each region has the relay of its member first, and then that of the next one as a backup.
+    let relays = |frame: &Value| {
+        ["901", "902"].map(|region| {
+            let nodes = frame["DERPMap"]["Regions"][region]["Nodes"].as_array().unwrap().iter();
+            Vec::from_iter(nodes.map(|node| node["HostName"].as_str().unwrap().split('.').next().unwrap())).join(" ")
+        })
     };
+    let (both, only_first) = (["relay1 relay2", "relay2 relay1"], ["relay1 relay2", "relay1"]);
     let now = fixture.tailnet.now;
     let token = JoinToken {
         id: "t".into(),
@@ -231,17 +236,17 @@ fn the_relay_of_a_silent_member_leaves_the_map() {
         panic!("a member was admitted")
     };
     let (ann, bob) = fixture.received();
-    assert_eq!(regions(&ann), ["901", "902"]);
+    assert_eq!(relays(&ann), both);
     assert_eq!(ann, bob);
 
     fixture.tailnet.must(Command::MemberSilence { member: second, silent: true });
-    assert_eq!(regions(&fixture.received().0), ["901"]);
+    assert_eq!(relays(&fixture.received().0), only_first);
     fixture.tailnet.must(Command::MemberSilence { member: MemberId(1), silent: true });
-    assert_eq!(regions(&fixture.received().0), ["901", "902"], "all silent: nothing better is known");
+    assert_eq!(relays(&fixture.received().0), both, "all silent: nothing better is known");
     fixture.tailnet.must(Command::MemberSilence { member: MemberId(1), silent: false });
-    assert_eq!(regions(&fixture.received().0), ["901"]);
+    assert_eq!(relays(&fixture.received().0), only_first);
     fixture.tailnet.must(Command::MemberSilence { member: second, silent: false });
-    assert_eq!(regions(&fixture.received().0), ["901", "902"]);
+    assert_eq!(relays(&fixture.received().0), both);
 }
 
 /// Candidates as `address after seconds`.

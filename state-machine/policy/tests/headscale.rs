@@ -109,7 +109,6 @@ fn errors_that_convert_corrects_name_it() {
         r#""sshTests": [{"src": "ann@", "dst": ["bob"], "deny": ["root"]}]"#.into(),
     ] {
         assert!(check(PolicyEdition::Third, &sections).unwrap_err().contains("hsraft policy convert"), "{sections}");
-        assert!(!check(PolicyEdition::Second, &sections).unwrap_err().contains("convert"), "{sections}");
     }
     assert!(Policy::parse("acls: []").unwrap_err().to_string().contains("hsraft policy convert"));
     assert!(!check(PolicyEdition::Third, &acl("bob@:ssh")).unwrap_err().contains("convert"));

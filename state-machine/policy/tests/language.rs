@@ -264,7 +264,7 @@ fn without_a_tailnet_tests_are_judged_as_far_as_the_text_goes() {
     };
     let holds = r#"{"src": "ann@", "accept": ["tag:web:22"], "deny": ["tag:web:23"]}"#;
     assert_eq!(judge("tag:web:22", holds), Ok(vec![]));
-    assert!(judge("tag:web:*", holds).unwrap_err().contains("ann@ to tag:web:23 is allowed, wanted deny"));
+    assert!(judge("tag:web:*", holds).unwrap_err().contains("ann@ to tag:web:23 is allowed, expected deny"));
     assert!(judge("autogroup:self:22", holds).unwrap_err().contains("ann@ to tag:web:22 is not allowed"));
     // The node db may have the tag, and a node with the tag may be db.
     let by_address = r#"{"src": "ann@", "accept": ["db:22"]}"#;

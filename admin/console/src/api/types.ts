@@ -594,7 +594,7 @@ export interface ClusterSummary {
    */
   electionTimeoutMs: number;
   /**
-   * `advice` and `warnings` with their codes and translations. Absent up to version 0.3.0.
+   * `advice` and `warnings` with their codes and translations.
    */
   findings: Finding[];
   /**
@@ -629,7 +629,7 @@ export interface ClusterSummary {
   seenMsAgo: number;
   term: number;
   /**
-   * The overall health. Absent in version 0.1.0.
+   * The overall health.
    */
   verdict: ClusterVerdict | null;
   voters: number;
@@ -868,7 +868,7 @@ export interface DrillStatus {
   stateHash: string | null;
   term: number;
   /**
-   * Whether the member accepts test writes. Absent up to version 0.2.0.
+   * Always true: the member accepts test writes.
    */
   testWrites: boolean;
   /**
@@ -1072,7 +1072,7 @@ export interface History {
    */
   entries: HistoryEntry[];
   /**
-   * False below feature level 9, which keeps no history.
+   * Always true.
    */
   isRecorded: boolean;
   /**
@@ -2052,9 +2052,9 @@ export interface Overview {
   hasRecoveryKey: boolean;
   isRecoveryKeyConfirmed: boolean;
   /**
-   * The periods of the last seven days in which the number of online nodes has changed. Null below feature level 9.
+   * The periods of the last seven days in which the number of online nodes has changed.
    */
-  online: OnlinePeriod[] | null;
+  online: OnlinePeriod[];
   periodSecs: number;
 }
 
@@ -3094,6 +3094,10 @@ export interface UpgradeStatus {
    */
   losses?: string[];
   members: MemberVersion[];
+  /**
+   * What the member waits for, while it does not serve because its data is from before the previous release.
+   */
+  waitingFor?: string | null;
 }
 
 /**
@@ -3201,8 +3205,7 @@ export interface WaitingLogin {
   node: Named | null;
   os: string;
   /**
-   * The source address of the request, or the proxy's address if the proxy is not in `trusted_proxies`. Null below
-   * feature level 7.
+   * The source address of the request, or the proxy's address if the proxy is not in `trusted_proxies`.
    */
   sourceAddress: string | null;
   /**

@@ -4,9 +4,7 @@
   import Findings from './Findings.svelte';
 
   const CODES = ['edit_not_applied', 'more_edits_not_applied', 'file_invalid', 'file_differs'];
-  const findings = $derived(
-    cluster.status?.summary.findings.filter(({ code }) => CODES.includes(code)) ?? [],
-  );
+  const findings = $derived(cluster.status?.summary.findings.filter(({ code }) => CODES.includes(code)) ?? []);
 </script>
 
 {#if findings.length > 0}

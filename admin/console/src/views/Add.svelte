@@ -288,8 +288,8 @@
             </Field>
           {/if}
           <Field label={t.keys.description}>
-              <input bind:value={description} autocomplete="off" maxlength="255" />
-</Field>
+            <input bind:value={description} autocomplete="off" maxlength="255" />
+          </Field>
           {#if isSelfService}<p class="soft">{t.add.ownKeys}</p>{/if}
 
           {#if problem}<ProblemText {problem} />{/if}

@@ -285,8 +285,8 @@
       </Field>
     {/if}
     <Field label={t.keys.description}>
-        <input bind:value={description} autocomplete="off" maxlength="255" />
-</Field>
+      <input bind:value={description} autocomplete="off" maxlength="255" />
+    </Field>
     <Field label={t.keys.life}>
       <select bind:value={days}>
         <option value={30}>{t.keys.month}</option>

@@ -157,14 +157,7 @@
         {:else}
           <Table
             rows={found}
-            columns={[
-              t.common.name,
-              t.keys.role,
-              t.users.email,
-              t.users.provider,
-              t.users.machines,
-              t.common.created,
-            ]}
+            columns={[t.common.name, t.keys.role, t.users.email, t.users.provider, t.users.machines, t.common.created]}
             key={({ id }) => id}
             name={({ name }) => name}
             {actions}
@@ -182,11 +175,11 @@
                 </div>
                 {#if user.suspended}<div class="bad"><State kind="bad" text={t.users.suspended} /></div>{/if}
               </td>
-                <td data-label={t.keys.role}>
-                  <span class="short">{roleName(user)}</span>
-                  {#if user.manages}<div class="soft"><bdi>{managed(user)}</bdi></div>{/if}
-                  {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
-</td>
+              <td data-label={t.keys.role}>
+                <span class="short">{roleName(user)}</span>
+                {#if user.manages}<div class="soft"><bdi>{managed(user)}</bdi></div>{/if}
+                {#if user.roleFromProvider}<div class="soft">{t.users.fromProvider}</div>{/if}
+              </td>
               <td data-label={user.email ? t.users.email : undefined}><bdi>{user.email}</bdi></td>
               <td data-label={t.users.provider}>
                 {#if user.providerCheck}<ProviderCheck check={user.providerCheck} />{:else}<span class="soft short">

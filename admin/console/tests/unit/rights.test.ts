@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import type { Role, SessionRights } from '../../src/api/types';
 import { Rights, ROLES, type KeyRole } from '../../src/state/rights';
 

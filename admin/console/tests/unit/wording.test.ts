@@ -57,7 +57,7 @@ test('a link is healthy only by a current measurement', () => {
   const unknown = [
     linkState(en, links, ['a', 'b'], false),
     linkState(en, links, ['a', 'c'], true),
-    linkState(en, undefined, ['a', 'b'], true),
+    linkState(en, [], ['a', 'b'], true),
   ];
   expect(unknown.map(({ text }) => text)).toEqual(['unknown', 'unknown', 'unknown']);
 });

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use state_machine::{
     Member,
     codes::{self, ErrorCode},
+    steps_without_rolling_upgrade,
 };
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
@@ -163,9 +164,16 @@ impl JoinError {
     }
 }
 
+const EARLIER_TOKEN_ADVICE: &str = "token create [HSR-1101]";
+
 impl From<JoinRefusal> for JoinError {
     fn from(refused: JoinRefusal) -> JoinError {
         match refused {
+            // 0.3.0 and older take every token of this version for an unknown one. Only their advice tells them apart.
+            JoinRefusal::Token(why) if why.ends_with(&format!("hsraft {EARLIER_TOKEN_ADVICE}")) => {
+                let why = format!("the cluster runs an earlier version; {}", steps_without_rolling_upgrade());
+                JoinError::Final(StartError::Refused { why, code: &codes::UPGRADE_NOT_ROLLING })
+            }
             JoinRefusal::Token(why) => {
                 let (why, code) = split_code(&why);
                 JoinError::Final(StartError::Token { why, code: code.unwrap_or(&codes::START_TOKEN) })

@@ -124,6 +124,10 @@ fn unknown_token() -> JoinRefusal {
 
 /// Whether the caller knows the token's secret.
 pub(super) fn verify(token: &JoinToken, given: &TokenSecret) -> Result<(), JoinRefusal> {
+    if given.secret.is_empty() {
+        let why = "the cluster does not admit members with hsraft 0.3.0 or older; upgrade this host";
+        return Err(JoinRefusal::Token(with_code(why, &codes::START_REFUSED)));
+    }
     // The time of the comparison tells nothing about the secret.
     let is_known = Sha256::digest(given.secret.as_bytes())[..] == token.secret_sha256;
     is_known.then_some(()).ok_or_else(unknown_token)

@@ -219,7 +219,7 @@ pub const KEYS: &[Key] = &[
     declare("presence.grace", Duration, "10s",
         "How long a node stays online after its map stream ends.").cluster().sample("10s"),
     declare("presence.member_loss_grace", Duration, "60s",
-        "How long a node stays online after its member fails. From feature level 8, this is added to the 120 seconds that a client needs to notice.").cluster().sample("60s"),
+        "How long a node stays online after its member fails. This is added to the 120 seconds that a client needs to notice.").cluster().sample("60s"),
     declare("cluster.name", Text, "(host name)",
         "Name of this member. It must be a DNS label that is unique in the cluster.").machine().commented("hs1"),
     declare("cluster.data_dir", Path, DATA_DIR,

@@ -338,7 +338,7 @@ mod tests {
         state.apply(ApplyContext { at: NOW, revision: Revision(9) }, begin).unwrap();
         assert_eq!(progress(&state, NOW, MACHINE, &id), LoginProgress::Waiting);
         assert_eq!(progress(&state, NOW, MachineKey([9; 32]), &id), LoginProgress::Over, "not theirs");
-        let later = NOW.after(std::time::Duration::from_secs(3600));
+        let later = NOW.after(std::time::Duration::from_secs(7 * 24 * 3600));
         assert_eq!(progress(&state, later, MACHINE, &id), LoginProgress::Over);
         let reject = Command::RejectLogin { id: id.clone(), reason: "no".to_owned() };
         state.apply(ApplyContext { at: NOW, revision: Revision(10) }, reject).unwrap();

@@ -1,0 +1,1 @@
+import{G as e,K as t}from"./index-Bv-YMfQU.js";var n=`policy`,r=(t,n)=>e.get(`/api/v1/cluster/policy/${t}`,{method:`POST`,json:n,slowAfter:15e3,patience:6e4}),i=async()=>t.may.read(`policy_file`)?e.get(`/api/v1/cluster/policy/overview`):null;export{r as n,i as r,n as t};

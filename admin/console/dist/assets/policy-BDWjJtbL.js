@@ -1,1 +1,0 @@
-import{K as e,q as t}from"./index-B3imxksp.js";var n=`policy`,r=(t,n)=>e.get(`/api/v1/cluster/policy/${t}`,{method:`POST`,json:n,slowAfter:15e3,patience:6e4}),i=async()=>t.may.read(`policy_file`)?e.get(`/api/v1/cluster/policy/overview`):null;export{r as n,i as r,n as t};

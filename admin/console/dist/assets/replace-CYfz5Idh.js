@@ -1,1 +1,0 @@
-import{K as e,y as t}from"./index-B3imxksp.js";function n(n){let r=async()=>{let t=(await e.send({path:n})).headers.get(`ETag`);return t?{"If-Match":t}:{}},i=r().catch(()=>void 0);return async e=>t.send({path:n,method:`PUT`,json:e,headers:await i??await r()})}export{n as t};

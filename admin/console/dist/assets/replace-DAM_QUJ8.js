@@ -1,0 +1,1 @@
+import{G as e,y as t}from"./index-Bv-YMfQU.js";function n(n){let r=async()=>{let t=(await e.send({path:n})).headers.get(`ETag`);return t?{"If-Match":t}:{}},i=r().catch(()=>void 0);return async e=>t.send({path:n,method:`PUT`,json:e,headers:await i??await r()})}export{n as t};

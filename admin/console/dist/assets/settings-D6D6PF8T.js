@@ -1,0 +1,1 @@
+import{G as e}from"./index-Bv-YMfQU.js";var t=`/api/v1/cluster/settings`,n={method:`POST`,slowAfter:3e4,patience:6e4},r=`hsraft.test-sign-in`,i=async()=>(await e.get(t)).settings;function a(e){return typeof e==`string`?e:e==null?``:JSON.stringify(e)}export{a,i,r as n,n as r,t};
