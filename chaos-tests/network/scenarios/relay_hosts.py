@@ -31,7 +31,7 @@ def run(context: Context) -> None:
 
     admin.run("hsraft settings set derp.server.last_resort true")
     join = admin.run(f"hsraft cluster relays create {relays[0].name}").strip() + " --metrics-listen 127.0.0.1:9090"
-    token = join.split()[5]
+    token = join.partition("--token ")[2].split()[0]
     require(relays[0].attempt(f"hsraft join {admin.host.address} --token {token}").stdout, "cannot add a member")
     with network.inbound_closed(relays[0].host, 443, drops_replies=False):
         require(relays[0].attempt(join).stdout, "the token was not used")
